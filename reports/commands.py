@@ -216,10 +216,12 @@ def _level_allows(record: RunRecord, level: str) -> bool:
 
 
 def _check_again(record: RunRecord, folder: Path) -> Command:
-    options, words = {**record.check_options}, "Checks the recorded operations. Starts no cluster."
+    options = {**record.check_options}
+    words = "Checks the recorded operations. Starts no cluster."
     if _needs_more_time(record):
         minutes = max(10, round(10 * record.limits.time_s / 60))
-        options["--timeout"], words = str(60 * minutes), f"Allows {minutes} minutes."
+        options["--timeout"] = str(60 * minutes)
+        words = f"Allows {minutes} minutes."
     flags = "".join(f" {flag} {shlex.quote(value)}" for flag, value in options.items())
     if record.merged:
         flags = f" {shlex.join(map(path_words, record.merged))} --merge{flags}"

@@ -27,7 +27,8 @@ def count_words(copies: Copies | None) -> str:
     if copies is None or not copies.writes:
         why = copies and copies.unseen
         return f"The harness could not see the copies of the writes: {why}." if why else ""
-    total, disks = len(copies.writes), counted(len(copies.nodes), "disk")
+    total = len(copies.writes)
+    disks = counted(len(copies.nodes), "disk")
     writes = counted(total, "acknowledged write")
     if short := copies.short:
         fewest = min(len(write.durable) for write in short)
@@ -62,10 +63,8 @@ def dots(copies: Copies, step_ns: int) -> list[Dot]:
     """A dot for each write. Of those with equal counts in one step of time, only the first."""
     found: dict[tuple[int, ...], Dot] = {}
     for index, write in copies.writes.items():
-        at_ns, counts = (
-            write.acknowledged_ns,
-            (len(write.durable), len(write.written), write.majority),
-        )
+        at_ns = write.acknowledged_ns
+        counts = (len(write.durable), len(write.written), write.majority)
         found.setdefault((at_ns // max(1, step_ns), *counts), Dot(at_ns, *counts, index))
     return [*found.values()]
 
@@ -91,7 +90,8 @@ class FollowedWrite:
     @classmethod
     def of(cls, record: RunRecord, anomaly: Anomaly) -> FollowedWrite | None:
         """None if the proof has no write whose copies were counted."""
-        write, culprit = write_of(record, anomaly), culprit_of(record, anomaly)
+        write = write_of(record, anomaly)
+        culprit = culprit_of(record, anomaly)
         if not (write and culprit and (copies := copies_of(record)) and copies.writes):
             return None
         if not (seen := copies.writes.get(write.index) or copies.doubtful.get(write.index)):

@@ -83,7 +83,8 @@ class ShownOperation:
         item = self.operation
         # More elements do not fit, and a million take long to show.
         result = item.result[:LABEL] if isinstance(item.result, tuple) else item.result
-        words, reads = replace(item, result=result).words(), item.call.value is None
+        words = replace(item, result=result).words()
+        reads = item.call.value is None
         is_data = not item.call.function.eventual
         if is_data and item.outcome is Outcome.OK and isinstance(item.result, tuple):
             # The result of a snapshot or a batch says more than its request.
@@ -147,7 +148,8 @@ class Counterexample:
 
     def bar(self, actor: ShownOperation) -> tuple[int, int]:
         """The start and the width of an operation's bar on a narrow screen, in percent."""
-        times, call = [*self.instants(self.actors), None], actor.operation
+        times = [*self.instants(self.actors), None]
+        call = actor.operation
         left, right = (100 * times.index(at) // (len(times) - 1) for at in (call.start, call.end))
         return left, max(right - left, 1)
 

@@ -89,7 +89,8 @@ class Curve:
             )
             for it in points
         )
-        kind, sentence = shorten(str(kind_of(explanation.kind))), explanation.sentence
+        kind = shorten(str(kind_of(explanation.kind)))
+        sentence = explanation.sentence
         if explanation.kind != headline.kind:
             sentence += f" This was measured for another violation of the run: {kind}."
         held = [_held(one, other.at_ns, starts) for one, other in pairwise(points)]
@@ -131,8 +132,10 @@ def _held(point: Estimate, until_ns: float, starts: Sequence[int]) -> Estimate:
 
 
 def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
-    start, end = _held(jump.before, jump.after.at_ns, starts).at_ns, jump.after.at_ns
-    before, after = percent(jump.before.probability), percent(jump.after.probability)
+    start = _held(jump.before, jump.after.at_ns, starts).at_ns
+    end = jump.after.at_ns
+    before = percent(jump.before.probability)
+    after = percent(jump.after.probability)
     at_ns = min(max(jump.events[0].at_ns, start), end) if jump.events else end
     is_narrow = end - start <= NARROW_NS
     when = f"At {instant(at_ns)}" if is_narrow else f"Between {instant(start)} and {instant(end)}"

@@ -36,7 +36,9 @@ from harness.core.verdict import Anomaly, gravity
 from harness.core.walks import short_name
 from harness.reports.words import clean, joined, shorten, without_middle
 
-LONGEST_CALL, LONGEST_PATH, LONGEST_ERROR = 40, 60, 80
+LONGEST_CALL = 40
+LONGEST_PATH = 60
+LONGEST_ERROR = 80
 AROUND_NS = 2 * SECOND
 MOST_EVENTS = 3
 _EXITS = findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED
@@ -75,11 +77,14 @@ def evidence_of(record: RunRecord, anomaly: Anomaly, harm: Harm | None = None) -
         refused = (call for call in named_by(record, anomaly) if call.outcome is Outcome.FAIL)
         write = write_of(record, anomaly) or next((it for it in refused if it != read), None)
         since_ns = write.start if write else read.start
-        node, until_ns, actor = read.node, end_of(read), _of_answer(record, read, write)
+        node = read.node
+        until_ns = end_of(read)
+        actor = _of_answer(record, read, write)
         if actor and gravity(anomaly.kind) == gravity(findings.STALE_READ):
             actor += _last_change(record, until_ns)
     else:
-        node, since_ns = next(iter(anomaly.nodes), None), 0
+        node = next(iter(anomaly.nodes), None)
+        since_ns = 0
         until_ns = dead_since(record, anomaly) or anomaly.at_ns or record.duration_ns
         actor = _of_service(record, anomaly, node, until_ns)
     file = _file(record, anomaly, node, since_ns, until_ns) if node else ""
@@ -94,7 +99,8 @@ def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> s
     if not (write and write.node):
         return words + _before(record, read.node, end_of(read))
     name = without_middle(write.words(), LONGEST_CALL)
-    role, at_ns = role_at(record, write.node, write.start), end_of(write)
+    role = role_at(record, write.node, write.start)
+    at_ns = end_of(write)
     leader = "the leader " if role and role.role == "leader" else ""
     did = "acknowledged" if write.outcome is Outcome.OK else "refused"
     is_cut_off = cut_off_since(record, write.node, at_ns) is not None
@@ -228,7 +234,8 @@ def _file(record: RunRecord, anomaly: Anomaly, node: str, since_ns: int, until_n
             )
         return ""
     fault, _, path, how = (named or broken)[-1]
-    name, copy = without_middle(path, LONGEST_PATH), f"nodes/{node}/{damaged_name(path)}"
+    name = without_middle(path, LONGEST_PATH)
+    copy = f"nodes/{node}/{damaged_name(path)}"
     words = f"After the power loss of {node} ({short_name(fault)}), its file {name} was {how}."
     is_kept = anomaly.kind in _EXITS and (record.folder / copy).is_file()
     return f"{words} The run's folder has it as {copy}." if is_kept else words

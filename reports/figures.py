@@ -151,7 +151,8 @@ def _kept(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Seque
     instants = [at_ns, *edges]
     for instant in (item for item in instants if item is not None):
         # The violation is first. Each instant gets a share, so that none excludes the others.
-        middle, reach = bisect_left(starts, instant), KEPT_LIMIT // max(4, len(instants)) // 2
+        middle = bisect_left(starts, instant)
+        reach = KEPT_LIMIT // max(4, len(instants)) // 2
         around = range(len(starts))[max(0, middle - reach) : middle + reach + 1]
         places.update(place for place in around if abs(starts[place] - instant) <= NEAR_NS)
         if len(places) >= KEPT_LIMIT:

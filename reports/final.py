@@ -48,7 +48,8 @@ from harness.reports.words import (
 Row = tuple[str, str]
 """A label, and a path or a command."""
 
-REPORT, MORE = "Report", "Full report"
+REPORT = "Report"
+MORE = "Full report"
 PROOF, STEPS, WRITE, NOTES, TOTALS = range(5)
 """The ranks of the evidence. A small screen has only the first ones."""
 
@@ -92,11 +93,13 @@ def details(
 
     ``link`` is a shorter way to the run's folder.
     """
-    record, room = report.record, rows - height(verdict(report.record))
+    record = report.record
+    room = rows - height(verdict(report.record))
     evidence = record.extras.attempt("summary", lambda: _evidence(report), [])
     files, last = _next_steps(report, path)
     if link:
-        folder, short = clean(path_words(record.folder)), clean(path_words(link))
+        folder = clean(path_words(record.folder))
+        short = clean(path_words(link))
         files, last = (
             [(label, text.replace(folder, short)) for label, text in some] for some in (files, last)
         )
@@ -176,7 +179,9 @@ def _evidence(report: Report) -> list[Part]:
 
 def _violation(report: Report) -> list[str]:
     """The operations or steps that prove the violation."""
-    record, example, out = report.record, report.counterexample, list[str]()
+    record = report.record
+    example = report.counterexample
+    out = list[str]()
     if example is not None:
         out += ["", *record.extras.attempt("text picture", lambda: _picture(example), ())]
     elif report.anomaly is not None and not report.anomaly.transactions:
@@ -190,7 +195,9 @@ def _violation(report: Report) -> list[str]:
 
 
 def _places_in_file(report: Report) -> list[str]:
-    record, example, out = report.record, report.counterexample, list[str]()
+    record = report.record
+    example = report.counterexample
+    out = list[str]()
     if record.plan is None and example is not None:
         events = ", ".join(
             f"{numeral(shown.number or 0)} {shown.operation.index}"
@@ -205,7 +212,9 @@ def _places_in_file(report: Report) -> list[str]:
 
 def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]]:
     """The rows that belong to the evidence, and the last ones. The page has all commands."""
-    record, best, files = report.record, report.next_step, list[Row]()
+    record = report.record
+    best = report.next_step
+    files = list[Row]()
     issue = record.folder / file_of(ISSUE_FILE, record.ending.focus)
     if report.anomaly and not (record.check_options or report.published) and issue.is_file():
         files.append(("Bug report to file", clean(path_words(issue))))
@@ -294,7 +303,8 @@ def _checks(report: Report) -> list[str]:
     """
     out: list[str] = []
     of_levels = report.isolation and report.isolation.result.reason
-    passed, idle = list[str](), list[str]()
+    passed = list[str]()
+    idle = list[str]()
     for result in report.record.results:
         if result.verdict is Verdict.VALID:
             (idle if result.word == IDLE else passed).append(result.checker)

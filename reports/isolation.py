@@ -283,7 +283,8 @@ def places(dependency: Dependency, transactions: Sequence[ShownTransaction]) -> 
     They are END and BEGIN if the dependency is about the transactions as a whole.
     """
     steps = {it.index: it.steps for it in transactions}
-    kind, key = dependency.kind.rpartition("-")[2], dependency.key
+    kind = dependency.kind.rpartition("-")[2]
+    key = dependency.key
     if kind not in ("ww", "wr", "rw"):
         return END, BEGIN
 
@@ -293,7 +294,8 @@ def places(dependency: Dependency, transactions: Sequence[ShownTransaction]) -> 
         selects = [n for n, it in own if it[0] == SELECT and access == "r"]
         return (selects or on_key) if "predicate" in dependency.kind else (on_key or selects)
 
-    before, after = having(dependency.before, kind[0]), having(dependency.after, kind[1])
+    before = having(dependency.before, kind[0])
+    after = having(dependency.after, kind[1])
     # Others see the last write of a transaction, and its last read sees the most.
     first = before[0 if kind == "rw" else -1] if before else END
     return first, after[-1 if kind == "wr" else 0] if after else BEGIN

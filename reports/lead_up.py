@@ -21,7 +21,8 @@ MOST_STEPS = 3
 
 def lead_up(report: Report) -> list[str]:
     """Empty unless a walk has a violation. Without a write in the proof, it has the last steps."""
-    story, wrong_ns = report.story, report.violation_ns
+    story = report.story
+    wrong_ns = report.violation_ns
     if not (story and story.near and report.anomaly) or wrong_ns is None:
         return []
     last = story.earlier + len(story.near) - 1
@@ -39,7 +40,9 @@ def lead_up(report: Report) -> list[str]:
 
 
 def _acknowledgement(record: RunRecord, write: Operation, story: Story, place: int | None) -> str:
-    states, at_ns, clauses = NodeStates(record), end_of(write), []
+    states = NodeStates(record)
+    at_ns = end_of(write)
+    clauses = []
     for node in story.nodes:
         if absence := states.absence(node, at_ns):
             clauses.append(f"{node} was {absence}")
@@ -77,7 +80,8 @@ def _clue(report: Report, story: Story, first: int | None) -> str:
     A line that is only rare must come from the node that gave the wrong answer.
     """
     assert report.anomaly
-    culprit, wrong_ns = culprit_of(report.record, report.anomaly), report.violation_ns or 0
+    culprit = culprit_of(report.record, report.anomaly)
+    wrong_ns = report.violation_ns or 0
     node = called_node(culprit) if culprit else ""
     facts = [
         fact

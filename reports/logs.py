@@ -31,7 +31,8 @@ def line_times(
     A line that has no time of arrival gets its own time, corrected for the node's clock. If that is
     missing too, it follows the line before it. A log without any time is at the end of the run.
     """
-    zero_ns, end_ns = record.wall_ns, record.duration_ns
+    zero_ns = record.wall_ns
+    end_ns = record.duration_ns
     if zero_ns is not None and node in record.machine_clocks:
         zero_ns += record.machine_clocks[node].wall_offset_ns
     stamps = [None if zero_ns is None else run_time(line, zero_ns, end_ns) for line in lines]
@@ -57,7 +58,8 @@ def notes(record: RunRecord, node: str, log: NodeLog) -> Iterator[str]:
     if log.text and not log.received_ns and not (record.plan and record.plan.simulated):
         yield "the times come from the lines, corrected for known skew. “?” is an unknown time."
     if log.text and (clock := record.machine_clocks.get(node)):
-        offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
+        offset_ns = clock.wall_offset_ns
+        error = show_ms(clock.wall_error_ns)
         how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
         yield f"the wall clock of this machine was {how} the harness's (± {error})."
 

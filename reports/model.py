@@ -278,7 +278,8 @@ class Report:
         """What became of the write of the proof. If the disks have counted, the cause says it."""
         if not (self.followed and self.followed.is_from_traces):
             return ""
-        cause, called_ns = self.record.ending.cause, self.followed.counted.operation.start
+        cause = self.record.ending.cause
+        called_ns = self.followed.counted.operation.start
         is_earlier = self.causes and cause and cause.at_ns is not None and cause.at_ns < called_ns
         note = " The cause describes a moment before this write." if is_earlier else ""
         return self.followed.words + note
@@ -373,7 +374,8 @@ def _without_healing(fault: FaultRecord) -> FaultRecord:
 
 
 def _counts_during(operations: Sequence[Operation], fault: FaultRecord) -> Counts:
-    called, until_ns = called_during(operations, [_without_healing(fault)]), fault.full_until_ns
+    called = called_during(operations, [_without_healing(fault)])
+    until_ns = fault.full_until_ns
     answered = called if until_ns is None else between(called, "end", high=until_ns - 1)
     return Counts(History(answered).outcomes()[0], *History(called).outcomes()[1:])
 

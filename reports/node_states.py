@@ -15,7 +15,9 @@ from harness.core.faults import Effect, FaultRecord
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.walks import AWAY, LEADER, Scene
 
-DOWN, PAUSED, CUT_OFF = "down", "paused", "cut off"
+DOWN = "down"
+PAUSED = "paused"
+CUT_OFF = "cut off"
 _START = attrgetter("start")
 
 
@@ -48,9 +50,11 @@ def absences_by(record: RunRecord, fault: FaultRecord) -> Iterator[RoleSpan]:
         return
     voters = fault.voters(record.plan.nodes)
     for span in fault.spans(Effect.DOWN, Effect.PAUSED, Effect.CUT):
-        nodes, state = [*span.nodes], DOWN if span.kind is Effect.DOWN else PAUSED
+        nodes = [*span.nodes]
+        state = DOWN if span.kind is Effect.DOWN else PAUSED
         if span.kind is Effect.CUT:
-            cut, state = {*span.links}, CUT_OFF
+            cut = {*span.links}
+            state = CUT_OFF
             nodes = [
                 node for node in voters if 2 * len(connected(cut, voters, node)) <= len(voters)
             ]
@@ -73,7 +77,8 @@ def absences(record: RunRecord, *states: str) -> list[RoleSpan]:
 
 def new_leaders(record: RunRecord) -> list[RoleSpan]:
     """The spans with which nodes began to lead, in order of time."""
-    found, last = [], dict[str, tuple[str, int]]()
+    found = []
+    last = dict[str, tuple[str, int]]()
     for span in sorted(record.roles, key=_START):
         if span.role == LEADER and last.get(span.node) != (LEADER, span.term):
             found.append(span)
@@ -106,7 +111,8 @@ class NodeStates:
 
         A term that may have ended is shown only if the node has reported it after ``since_ns``.
         """
-        span, absence = self.role(node, at_ns), self.absence(node, at_ns)
+        span = self.role(node, at_ns)
+        absence = self.absence(node, at_ns)
         role = span.role if span else noted
         term = f"term {span.term}" if span and span.term else ""
         last = _span_at(self._roles[node], at_ns)

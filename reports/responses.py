@@ -17,7 +17,8 @@ def responses(plan: Plan | None, operation: Operation) -> list[int]:
 
     Without a rate there are no delayed calls. An operation without an answer has no response time.
     """
-    start, end = operation.start, operation.end
+    start = operation.start
+    end = operation.end
     if end is None:
         return []
     if plan is None or plan.script is not None or not plan.spec.rate or operation.final:

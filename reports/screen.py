@@ -78,5 +78,6 @@ def wrapped(text: str, first: str = "  ", later: str = "  ", most: int | None = 
 def title_line(word: str, exit_code: int, width: int = WIDTH, note: str = "") -> str:
     """The first line of a verdict."""
     mark, title, _ = outcome_style(word)
-    head, code = f"{mark} {title}{note}", f"(exit code {int(exit_code)})"
+    head = f"{mark} {title}{note}"
+    code = f"(exit code {int(exit_code)})"
     return f"{head}{code:>{min(width, WIDTH) - len(head)}}"

@@ -74,7 +74,8 @@ def _ascending(row: Row, shown: list[int | None]) -> Iterator[dict[int | None, C
         if part and cell.position <= last:
             yield part
             part = {}
-        part[cell.position], last = cell, cell.position
+        part[cell.position] = cell
+        last = cell.position
     yield part
 
 

@@ -19,7 +19,8 @@ def true_times(shown: Sequence[int], spans: Sequence[EffectSpan], last_ns: int) 
     No line was written after ``last_ns``.
     """
     found = [sorted(_candidates(it, spans)) for it in shown]
-    low, high = -inf, last_ns
+    low = -inf
+    high = last_ns
     for times in reversed(found):
         times[:] = [it for it in times if it <= high + SLACK_NS] or times
         high = times[-1]

@@ -108,7 +108,8 @@ def _relevant(record: RunRecord) -> list[Operation]:
 
     The others are left out if there are too many.
     """
-    operations, proof = record.history.operations, proof_of(record)
+    operations = record.history.operations
+    proof = proof_of(record)
     if not proof:
         return [*operations] if len(operations) <= MOST_CALLS_WITHOUT_PROOF else []
     keys = {it.call.key for it in operations if it.index in proof}

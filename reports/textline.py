@@ -77,14 +77,16 @@ class _Drawing:
         """
         operations = self.example.actors
         instants = self.example.instants(operations)
-        first, last = instants[0], instants[-1]
+        first = instants[0]
+        last = instants[-1]
         needs = []
         for shown in operations:
             item = shown.operation
             until = last if item.end is None else item.end
             needs.append(Need(item.start, until, len(self._inner(shown))))
         for segment in self.example.lane:
-            begins, ends = max(segment.start, first), _until(segment, last)
+            begins = max(segment.start, first)
+            ends = _until(segment, last)
             needs.append(Need(begins, ends, len(self._state(segment)) + (3 if self.words else 2)))
         return scale(instants, needs, start=start, width=0, least=1)
 
@@ -103,7 +105,8 @@ class _Drawing:
         return f"{numeral(shown.number or 0)}├{words}"
 
     def _bar(self, shown: ShownOperation, place: Scale) -> str:
-        item, inner = shown.operation, self._inner(shown)
+        item = shown.operation
+        inner = self._inner(shown)
         if item.end is None:
             return inner + "╌╌"
         width = round(place.at(item.end)) - round(place.at(item.start))

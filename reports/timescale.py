@@ -42,7 +42,8 @@ class Scale:
         if at_ns >= self.instants[-1]:
             return self.places[-1]
         right = bisect_right(self.instants, at_ns)
-        before, after = self.instants[right - 1], self.instants[right]
+        before = self.instants[right - 1]
+        after = self.instants[right]
         share = (at_ns - before) / (after - before)
         return self.places[right - 1] + share * (self.places[right] - self.places[right - 1])
 
@@ -70,7 +71,8 @@ def scale(
         places.append(places[-1] + least + spare * gap / total)
     where = {point: number for number, point in enumerate(points)}
     for need in sorted((it for it in needs if it.start < it.end), key=lambda it: it.end):
-        first, last = where[need.start], where[need.end]
+        first = where[need.start]
+        last = where[need.end]
         missing = need.width - (places[last] - places[first])
         if missing > 0:
             for number in range(last, len(places)):

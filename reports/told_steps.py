@@ -50,7 +50,9 @@ def told_steps(run: RunRecord | Report, most: int = MOST_FACTS) -> list[ToldStep
     of_proof = defaultdict[int | None, list[tuple[int, str]]](list)
     for at_ns, words in proof_events(report):
         of_proof[story.place_at(at_ns)].append((at_ns, words))
-    states, nodes, steps = NodeStates(report.record), story.nodes, []
+    states = NodeStates(report.record)
+    nodes = story.nodes
+    steps = []
     for place, scene in enumerate(story.scenes):
         facts = most_telling(report.facts.get(place, ()), most)
         timed = [(fact.at_ns, str(fact)) for fact in facts]

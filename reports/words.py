@@ -82,7 +82,8 @@ def shorten(text: str, limit: int = LONGEST) -> str:
 
 def without_middle(text: str, limit: int) -> str:
     """Like :func:`shorten`, but keeps the end, where similar values usually differ."""
-    text, half = clean(text), limit // 2
+    text = clean(text)
+    half = limit // 2
     return text if len(text) <= limit else f"{text[:half]}…{text[half + 1 - limit :]}"
 
 
@@ -96,7 +97,8 @@ def main_sentence(result: CheckResult) -> str:
     return result.anomalies[0].sentence if result.anomalies else result.reason
 
 
-TESTED, GUESSED = "Cause (tested)", "Likely cause (a guess)"
+TESTED = "Cause (tested)"
+GUESSED = "Likely cause (a guess)"
 
 
 def cause_label(finding: Finding | None) -> str:

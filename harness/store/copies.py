@@ -56,5 +56,6 @@ class StoredCopies:
             seen = load_marks(record.folder)
         except FormatError:
             return Copies(DISKS, (), {}, unseen=f"{MARKS_FILE} is damaged, or of a newer version")
-        operations, services = record.history.operations, record.plan.spec.services
+        operations = record.history.operations
+        services = record.plan.spec.services
         return copies_on_disks(seen, operations, record.origin_ns, record.faults, services)

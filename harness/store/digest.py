@@ -70,7 +70,8 @@ def _plan_version(folder: Path) -> object:
 
 def require_whole(folder: Path) -> None:
     """Raises FormatError if a run that has a verdict has lost a part of its files."""
-    meta, stored = load_meta(folder), load_judgement(folder)
+    meta = load_meta(folder)
+    stored = load_judgement(folder)
     require_sizes(folder, meta)
     for name in (name for name in (META, PLAN) if stored and not (folder / name).exists()):
         raise damaged(folder, f"{name} is missing")

@@ -247,10 +247,8 @@ def _each_run_once(runs: Sequence[_Failed], cause: str) -> list[_Failed]:
 
 
 def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
-    violations, others = (
-        defaultdict[str, list[_Failed]](list),
-        defaultdict[object, list[_Failed]](list),
-    )
+    violations = defaultdict[str, list[_Failed]](list)
+    others = defaultdict[object, list[_Failed]](list)
     for run in _failed_runs(db, suite):
         is_violation = run.word == _BROKEN and run.finding
         if is_violation:

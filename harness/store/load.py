@@ -197,7 +197,8 @@ def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:
     """
     record = record or load_run(folder)
     header, _ = _history(folder, whole=False)
-    origin_ns, plan = load_meta(folder).origin_monotonic_ns, record.plan
+    origin_ns = load_meta(folder).origin_monotonic_ns
+    plan = record.plan
     return Evidence(
         history=record.history,
         nodes=plan.nodes if plan else header.nodes,

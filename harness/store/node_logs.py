@@ -23,24 +23,30 @@ def read_tails(folder: Path) -> dict[str, str]:
 def read_logs(folder: Path, origin_ns: int, around_ns: int) -> dict[str, NodeLog]:
     """Long logs are cut to the lines around a run time, or to their end if they have no times."""
     paths = sorted((folder / NODES).glob(f"*/{LOG}"), key=lambda path: path.stat().st_size)
-    logs, bytes_left, lines_left = dict[str, NodeLog](), MOST_BYTES, MOST_LINES
+    logs = dict[str, NodeLog]()
+    bytes_left = MOST_BYTES
+    lines_left = MOST_LINES
     for path in paths:
         nodes_left = len(paths) - len(logs)
         log = _read(path, origin_ns, around_ns, bytes_left // nodes_left, lines_left // nodes_left)
         logs[path.parent.name] = log
-        bytes_left, lines_left = bytes_left - len(log.text), lines_left - log.text.count("\n")
+        bytes_left = bytes_left - len(log.text)
+        lines_left = lines_left - log.text.count("\n")
     return logs
 
 
 def _read(path: Path, origin_ns: int, around_ns: int, most_bytes: int, most_lines: int) -> NodeLog:
-    index, total = path.with_name(LOG_TIMES), path.stat().st_size
+    index = path.with_name(LOG_TIMES)
+    total = path.stat().st_size
     pairs = re.findall(rb"(\d+) (-?\d+)\n", index.read_bytes()) if index.exists() else []
-    sizes, times = [int(size) for size, _ in pairs], [int(at) - origin_ns for _, at in pairs]
+    sizes = [int(size) for size, _ in pairs]
+    times = [int(at) - origin_ns for _, at in pairs]
     middle = [*sizes, total][bisect_left(times, around_ns)]
     with path.open("rb") as file:
         if file.seek(max(0, min(middle - most_bytes // 2, total - most_bytes))):
             file.readline()  # A part of a line may have a secret without its name.
-        start, lines = file.tell(), file.readlines(max(1, most_bytes))
+        start = file.tell()
+        lines = file.readlines(max(1, most_bytes))
     offsets = [*accumulate(map(len, lines), initial=start)]
     first = max(0, min(bisect_left(offsets, middle) - most_lines // 2, len(lines) - most_lines))
     last = min(first + most_lines, len(lines))

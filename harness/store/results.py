@@ -473,7 +473,8 @@ class Results:
         if tried.exit_code or tried.before or tried.judged:
             redactor = redactor_for(tried.spec)
             row |= public({"sentence": tried.sentence, "before": tried.before}, redactor)
-        names, values = ", ".join(row), ", ".join(f":{name}" for name in row)
+        names = ", ".join(row)
+        values = ", ".join(f":{name}" for name in row)
         query = f"insert or ignore into runs ({names}) values ({values})"
         if not self._db.execute(query, row).rowcount:
             return
@@ -501,7 +502,8 @@ class Results:
     @_transaction
     def settle(self, combination: int, seed: int, word: str) -> None:
         """Gives an undecided run the outcome that it has without its doubt."""
-        kind, run = "" if word == RunOutcome.PASSED.word else word, "(combination, seed) = (?, ?)"
+        kind = "" if word == RunOutcome.PASSED.word else word
+        run = "(combination, seed) = (?, ?)"
         query = f"update runs set word = ?, kind = ?, cause = '' where {run}"
         self._db.execute(query, (word, kind, combination, seed))
         self._db.execute(

@@ -105,7 +105,8 @@ def roles_from_samples(
             if after is not None and (change.role, change.term) == (after.role, after.term):
                 change.sure = change.role != LEADER or change.term > 0
                 if not change.sure:
-                    first, last = bisect_left(times, change.at), bisect_left(times, after.at)
+                    first = bisect_left(times, change.at)
+                    last = bisect_left(times, after.at)
                     change.sure = leaders[first] >= set().union(*leaders[first + 1 : last])
         spans += _spans(node, known, end_ns)
     return tuple(spans)
@@ -158,7 +159,8 @@ def _spans(node: str, changes: Sequence[_Change], end_ns: int) -> list[RoleSpan]
     spans: list[RoleSpan] = []
     ends = [*(change.at for change in changes[1:]), end_ns]
     for change, following in zip(changes, ends, strict=False):
-        start, end = change.at, min(following, end_ns)
+        start = change.at
+        end = min(following, end_ns)
         if end <= start or change.role == _UNKNOWN:
             continue
         span = RoleSpan(node, change.role, change.term, start, end, change.sure)

@@ -135,7 +135,8 @@ class RunFolder:
         """
         if load.plan:
             self.save_plan(load.plan, self.meta.functions)
-        origin_ns, model = load.origin_ns, load.model
+        origin_ns = load.origin_ns
+        model = load.model
         before = tuple(
             Phase(it.name, it.at_ns + self._created_ns - origin_ns) for it in self.meta.phases
         )

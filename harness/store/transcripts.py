@@ -31,7 +31,8 @@ def transcript_line(of: int, transcript: Transcript) -> bytes:
 
 def load_transcripts(folder: Path, indexes: Collection[int]) -> dict[int, Transcript]:
     """The transcripts of some operations of a run, as far as their lines can be read."""
-    path, found = folder / STATEMENTS, {}
+    path = folder / STATEMENTS
+    found = {}
     with suppress(FileNotFoundError), path.open("rb") as file:
         for raw in file:
             if (start := _INDEX.match(raw)) and int(start[1]) in indexes:

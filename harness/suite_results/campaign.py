@@ -173,7 +173,8 @@ class Share:
     @property
     def interval(self) -> tuple[float, float]:
         """The bounds of the 95 % confidence interval, from 0 to 1."""
-        n, z2 = self.tried, Z95 * Z95
+        n = self.tried
+        z2 = Z95 * Z95
         if n == 0:
             return 0.0, 1.0
         share = self.found / n

@@ -106,7 +106,8 @@ def origin(tallies: Sequence[Tally]) -> Origin:
             pause += [it] if it.runs else []
             continue
         if not since or _is_back(since, pause, it):
-            before, since = pause, [it]
+            before = pause
+            since = [it]
         else:
             since += [*pause, it]
         pause = []
@@ -152,6 +153,7 @@ def _chance(failing: Sequence[Tally], passing: Sequence[Tally]) -> float:
 
     This is Fisher's exact test, one-sided.
     """
-    found, runs = sum(it.found for it in failing), sum(it.runs for it in failing)
+    found = sum(it.found for it in failing)
+    runs = sum(it.runs for it in failing)
     others = sum(it.runs for it in passing)
     return prod((runs - it) / (runs + others - it) for it in range(found))

@@ -49,7 +49,8 @@ class Subject:
 
     def changed_code(self, now: Subject) -> list[str]:
         """The edited parts come first, because they often explain the added and removed ones."""
-        before, after = self.code, now.code
+        before = self.code
+        after = now.code
         edited = [name for name in before if after.get(name, before[name]) != before[name]]
         images = [name for name, one in self.images.items() if now.images.get(name) != one]
         return [*edited, *images] or sorted(before.keys() ^ after.keys())

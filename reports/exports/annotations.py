@@ -21,7 +21,8 @@ PER_KIND = 10
 
 MESSAGE_LIMIT = 4096
 """GitHub's runner cuts the message of an annotation after this many characters."""
-LONGEST_CAUSE, LONGEST_COMMAND = 600, 1500
+LONGEST_CAUSE = 600
+LONGEST_COMMAND = 1500
 CUT = "[The report has the rest.]"
 
 SUMMARY_LIMIT = 1 << 20

@@ -41,7 +41,8 @@ class Line:
 def lines(suite: Suite) -> list[Line]:
     """The rows that were allowed or reached, the needed ones first. Then the servers' own."""
     checklist = suite.checklist
-    counts, needed = Counter(checklist.counts), rows.needed_rows(checklist.allowed)
+    counts = Counter(checklist.counts)
+    needed = rows.needed_rows(checklist.allowed)
     ours = [
         Line(
             name,

@@ -73,7 +73,9 @@ def text(report: Report) -> str:
     It is empty if the run has no violation, or only a published bug. It is also empty for a
     recorded history, because the harness cannot reproduce it.
     """
-    plan, anomaly, extras = report.record.plan, report.anomaly, report.record.extras
+    plan = report.record.plan
+    anomaly = report.anomaly
+    extras = report.record.extras
     if plan is None or anomaly is None or report.published:
         return ""
     return extras.attempt("text for a bug report", lambda: _Issue(report, plan, anomaly).text(), "")
@@ -83,7 +85,10 @@ class _Issue:
     """Each section is a method that yields paragraphs."""
 
     def __init__(self, report: Report, plan: Plan, anomaly: Anomaly) -> None:
-        self.report, self.record, self.plan, self.anomaly = report, report.record, plan, anomaly
+        self.report = report
+        self.record = report.record
+        self.plan = plan
+        self.anomaly = anomaly
         self.setup = self.record.setup or Setup()
         promise = self.record.check_options.get("--promise", plan.spec.promise)
         # The reader does not have the user's harness.toml.
@@ -100,7 +105,8 @@ class _Issue:
     @property
     def release(self) -> str:
         """The system's name with its version. Empty if the version is not known."""
-        name, settings = self.plan.spec.target, dict(self.report.settings)
+        name = self.plan.spec.target
+        settings = dict(self.report.settings)
         packages = (it.partition(" (")[0] for it in self.setup.packages if name.lower() in it)
         known = (
             *(settings.get(it, "") for it in ("server", "server_version", "version")),
@@ -140,7 +146,8 @@ class _Issue:
         return markdown.block(self._relative("\n".join(lines)), language)
 
     def _summary(self) -> Iterator[str]:
-        report, name = self.report, self.plan.spec.target
+        report = self.report
+        name = self.plan.spec.target
         harm = report.finding.title if report.finding else kind_of(self.anomaly.kind)
         title = f"{self.plan.spec.subject(self.release or name)}: {harm}"
         yield f"# {self._prose(title)}"
@@ -171,7 +178,9 @@ class _Issue:
             yield f"**{label}:** {words}" if cause else words
 
     def _system(self) -> Iterator[str]:
-        plan, setup, known = self.plan, self.setup, self.plan.versions
+        plan = self.plan
+        setup = self.setup
+        known = self.plan.versions
         if plan.runtime == VM:
             known = {**known, "kernel": setup.guest_kernel}
         programs = [f"{name} {it}" for name, it in known.items() if name not in _OF_HARNESS]
@@ -203,7 +212,9 @@ class _Issue:
             yield "The server did not report its version."
 
     def _example(self) -> Iterator[str]:
-        example, proof, anomaly = self.report.counterexample, self.report.proof, self.anomaly
+        example = self.report.counterexample
+        proof = self.report.proof
+        anomaly = self.anomaly
         yield "## What happened"
         told = [] if anomaly.transactions else [*(anomaly.steps or [anomaly.sentence])]
         if example:

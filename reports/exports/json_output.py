@@ -39,7 +39,8 @@ def json_line(record: RunRecord) -> str:
     """
     record = public_record(record)
     ok, fail, info = record.history.outcomes()
-    faults, noticed = record.ordinary_faults, record.noticed
+    faults = record.ordinary_faults
+    noticed = record.noticed
     path = report_path(record)
     data = {
         "verdict": record.ending.word,

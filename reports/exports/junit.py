@@ -31,7 +31,8 @@ def render(report: Report) -> str:
     compare runs.
     """
     record = report.record
-    plan, outcome = record.plan, RunOutcome.of(record.ending.command_exit_code)
+    plan = record.plan
+    outcome = RunOutcome.of(record.ending.command_exit_code)
     why = findings.obstacle(record.ending) or record.ending.sentence
     target = clean(plan.spec.target) if plan else "history"
     workload = clean(plan.spec.workload_name) if plan else "file"

@@ -27,7 +27,8 @@ def code(text: str) -> str:
 
 def block(text: str, language: str = "text") -> str:
     """A block of code. Empty without text."""
-    fence, text = _ticks(text, 3), clean(text, keep="\n\t").rstrip()
+    fence = _ticks(text, 3)
+    text = clean(text, keep="\n\t").rstrip()
     return text and f"{fence}{language if language.isalnum() else 'text'}\n{text}\n{fence}"
 
 

@@ -55,7 +55,8 @@ def _plain_head(brief: Brief) -> Iterator[str]:
 
 def to_markdown(brief: Brief) -> str:
     """The verdict, the failures and a table of the combinations, for the summary of a CI job."""
-    suite, out = brief.suite, brief.out
+    suite = brief.suite
+    out = brief.out
     rows: list[str] = []
     for one in filter(suites.is_failure, suite.failures):
         parts = (
@@ -105,9 +106,11 @@ def to_junit(brief: Brief, failing: Collection[str]) -> str:
     are none. The runs with each other outcome are another test case, which is skipped unless the
     outcome is in ``failing``. A test case with only accepted findings is skipped.
     """
-    suite, out = brief.suite, brief.out
+    suite = brief.suite
+    out = brief.out
     root = ET.Element("testsuite", name="harness.suite", timestamp=clean(suite.began)[:19])
-    passed, broken = RunOutcome.PASSED.word, RunOutcome.BROKEN.word
+    passed = RunOutcome.PASSED.word
+    broken = RunOutcome.BROKEN.word
     for place, it in enumerate(suite.combinations):
         classname = clean(f"harness.{it.spec.target}")
         seconds = sum(it.seconds.get(word, 0.0) for word in (passed, broken, ACCEPTED))

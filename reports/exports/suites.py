@@ -136,7 +136,8 @@ def symptoms(failure: SuiteFailure) -> str:
 
 def change(failure: SuiteFailure) -> str:
     """The change with which a failure began. Empty if it is unknown."""
-    good, bad = failure.origin.good, failure.origin.bad
+    good = failure.origin.good
+    bad = failure.origin.bad
     if good is None or bad is None:
         return ""
     parts = []
@@ -156,7 +157,9 @@ def commit_words(tested: Tested) -> str:
 
 def bisect_command(failure: SuiteFailure, out: Path) -> str:
     """The command that finds the commit with which a failure began. Empty if there is none."""
-    good, bad, folder = failure.origin.good, failure.origin.bad, failure.first.folder
+    good = failure.origin.good
+    bad = failure.origin.bad
+    folder = failure.first.folder
     if not (good and bad and folder and good.commit and bad.commit) or good.commit == bad.commit:
         return ""
     run = shlex.quote(path_words(out / folder))
@@ -252,7 +255,8 @@ def coverage(suite: Suite) -> dict[str, str]:
 
 def cause(failure: SuiteFailure) -> str:
     """The cause of a failure with its label. Empty if there is not even a guess."""
-    finding, small = failure.finding, small_run(failure)
+    finding = failure.finding
+    small = small_run(failure)
     if small:
         return reduction.cause_line(small)
     words = cause_words(failure)

@@ -23,7 +23,12 @@ MOST_STEPS = 8
 STEP = 80
 """The maximum length of a step, in characters."""
 
-WIDTH, MARGIN, HEAD, ROW, GAP, BEND = 860, 14, 28, 24, 26, 26
+WIDTH = 860
+MARGIN = 14
+HEAD = 28
+ROW = 24
+GAP = 26
+BEND = 26
 
 LABELS = {
     "ww": "wrote {key} before {after}",
@@ -64,13 +69,16 @@ def draw(proof: Proof, name: str) -> Markup | None:
         heights |= {(transaction.index, place): y for place, y in rows.items()}
         top = rows[END] + 6 + GAP
     for count, ((edge, first, then), label) in enumerate(zip(edges, labels, strict=True)):
-        start, end = heights[edge.before, first], heights[edge.after, then]
+        start = heights[edge.before, first]
+        end = heights[edge.after, then]
         # One step can have an arrow on each side of its middle.
         out, x = (1, left + box) if start < end else (-1, left)
-        start, end = start + 4 * out, end - 4 * out
+        start = start + 4 * out
+        end = end - 4 * out
         turn = x + out * (BEND + 14 * (count % 2 if out > 0 else 0))
         _arrow(picture, edge.kind, x, turn, start, end)
-        middle, anchor = (start + end) / 2, "start" if out > 0 else "end"
+        middle = (start + end) / 2
+        anchor = "start" if out > 0 else "end"
         text_x = x + out * (BEND + 22 if out > 0 and len(edges) > 2 else BEND + 8)
         picture.text("kind", text_x, middle - 3, f"{numeral(count + 1)} {label[0]}", anchor)
         picture.text("small", text_x, middle + 14, label[1], anchor)
@@ -119,8 +127,11 @@ def _box(
 def _arrow(picture: Picture, kind: str, x: float, turn: float, start: float, end: float) -> None:
     """Draws an arrow that leaves the boxes at ``x``, runs along ``turn``, and returns."""
     out = 1 if turn > x else -1
-    near, tip = number(turn - 8 * out), number(x + 9 * out)
-    far, first, last = number(turn), number(start), number(end)
+    near = number(turn - 8 * out)
+    tip = number(x + 9 * out)
+    far = number(turn)
+    first = number(start)
+    last = number(end)
     picture.path(
         "edge time" if kind in ("process", "realtime") else "edge",
         f"M{number(x)} {first}H{near}Q{far} {first} {far} {number(start + 8 * out)}"

@@ -131,7 +131,8 @@ def decades(figures: Figures) -> tuple[float, float]:
 
     Both are powers of ten.
     """
-    low, high = figures.quickest or MILLISECOND, figures.slowest or MILLISECOND
+    low = figures.quickest or MILLISECOND
+    high = figures.slowest or MILLISECOND
     bottom = math.floor(math.log10(max(low, 1000) / MILLISECOND))
     top = math.ceil(math.log10(max(high, 1000) / MILLISECOND))
     return 10.0**bottom, 10.0 ** max(top, bottom + 1)

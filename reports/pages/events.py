@@ -80,7 +80,8 @@ class Event(NamedTuple):
 
 def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Event], list[str]]:
     """The events in order, and sentences about the limits of the logs."""
-    record, anomaly = report.record, report.anomaly
+    record = report.record
+    anomaly = report.anomaly
     lines, notes = record.extras.attempt("text of the logs", lambda: _of_logs(report), ((), ()))
     events = [*_of_steps(report), *_of_cluster(record), *_of_operations(report, calls), *lines]
     if anomaly:
@@ -89,7 +90,8 @@ def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Even
         if report.confirmed_ns is not None:
             later = instant(report.confirmed_ns, timed=record.history.timed)
             what = f"First sign of the violation, which the proof confirms at {later}"
-        text, sure = f"✕ {what}: {shorten(anomaly.sentence, LONG)}", anomaly.at_ns is not None
+        text = f"✕ {what}: {shorten(anomaly.sentence, LONG)}"
+        sure = anomaly.at_ns is not None
         events.append(Event(at, PROOF, "", text, "bad", "violation", sure=sure))
     if anomaly and report.dead_ns is not None:
         text = clean(f"✕ {', '.join(anomaly.nodes)} is dead from here on")
@@ -99,7 +101,8 @@ def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Even
 
 def operation_text(operation: Operation, limit: int = SHORT) -> str:
     """For example: ``process 7: read → 3 on k7``."""
-    words, ending = operation.words(), _ENDINGS[operation.outcome]
+    words = operation.words()
+    ending = _ENDINGS[operation.outcome]
     if len(words) > limit and operation.call.f != "txn" and isinstance(operation.result, tuple):
         words += f" ({counted(len(operation.result), 'element')})"
     key = "" if operation.call.key is None else f" on {shorten(show(operation.call.key), limit)}"
@@ -118,12 +121,15 @@ def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[
         for shown in report.proof.anomaly.transactions:
             steps[shown.index] = clean(shown.name), f"The proof needs: {'; '.join(shown.words)}."
     for operation in operations:
-        index, node = operation.index, clean(called_node(operation))
+        index = operation.index
+        node = clean(called_node(operation))
         kind, limit = (PROOF, LONG) if index in steps else (OPERATION, SHORT)
         label, details = steps.get(index, ("", wrong.get(index, "")))
-        text, tone = f"{label} {operation_text(operation, limit)}".lstrip(), operation.outcome.value
+        text = f"{label} {operation_text(operation, limit)}".lstrip()
+        tone = operation.outcome.value
         if index in wrong:
-            text, tone = f"{text} ✕ violation", "bad"
+            text = f"{text} ✕ violation"
+            tone = "bad"
         yield Event(operation.start, kind, node, text, tone, index, shorten(details, LONG))
 
 
@@ -156,7 +162,8 @@ def _of_cluster(record: RunRecord) -> Iterator[Event]:
     roles: dict[str, tuple[str, int]] = {}
     details = "" if record.traces else "The harness polls the roles, so the change may be earlier."
     for span in record.roles:
-        before, roles[span.node] = roles.get(span.node, ("", 0)), (span.role, span.term)
+        before = roles.get(span.node, ("", 0))
+        roles[span.node] = (span.role, span.term)
         if before != roles[span.node] and "leader" in (before[0], span.role):
             role = "leader" if span.role == "leader" else f"no longer leader, but {span.role}"
             text = clean(f"{span.node} is {role}{f' in term {span.term}' if span.term else ''}")
@@ -166,7 +173,9 @@ def _of_cluster(record: RunRecord) -> Iterator[Event]:
 
 
 def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
-    record, events, notes = report.record, list[Event](), dict[str, list[str]]()
+    record = report.record
+    events = list[Event]()
+    notes = dict[str, list[str]]()
     focus_ns = report.marked_ns or record.duration_ns
     read = record.read_logs(focus_ns) if record.read_logs else {}
     for node, log in {**{node: NodeLog(end) for node, end in record.logs.items()}, **read}.items():

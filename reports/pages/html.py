@@ -59,7 +59,8 @@ def render(report: Report, bug_report: str = "") -> str:
 
 
 def _whole(report: Report, bug_report: str) -> str:
-    record, example = report.record, report.counterexample
+    record = report.record
+    example = report.counterexample
     marked = frozenset(report.anomaly.operations) if report.anomaly else frozenset()
     found = figures(record, report.marked_ns, marked)
     merged, log_notes = merged_events(report, found.rows)
@@ -158,8 +159,10 @@ def _standing(report: Report) -> list[str]:
 
 
 def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[str, object]:
-    record, example = report.record, report.counterexample
-    drawn, write = example if report.drawn else None, report.followed
+    record = report.record
+    example = report.counterexample
+    drawn = example if report.drawn else None
+    write = report.followed
 
     if inside and report.dead_ns is not None:
         inside = replace(inside, at_ns=report.dead_ns)
@@ -191,7 +194,8 @@ def _proofs(report: Report) -> dict[str, tuple[object, str]]:
 
     They are made before the page, because its top says what is missing.
     """
-    isolation, attempt = report.isolation, report.record.extras.attempt
+    isolation = report.isolation
+    attempt = report.record.extras.attempt
     if isolation is None:
         return {}
     named = {f"proof-{number}": it for number, it in enumerate(isolation.proofs, 1)}
@@ -329,7 +333,8 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
 
 def _followed_words(report: Report) -> str:
     """A sentence that relates the count of all copies to the write of the proof. May be empty."""
-    write, copies = report.followed, copies_of(report.record)
+    write = report.followed
+    copies = copies_of(report.record)
     if not (write and copies and copies.writes):
         return ""
     words = f" Write {write.name} of the proof was synced on {write.count}"

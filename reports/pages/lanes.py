@@ -110,7 +110,8 @@ def around(record: RunRecord, anomaly: Anomaly, name: str) -> Markup | None:
     if anomaly.at_ns is None:
         return None
     instants = [anomaly.at_ns, *(moment.at_ns for moment in anomaly.moments)]
-    first, last = min(instants), max(instants)
+    first = min(instants)
+    last = max(instants)
     margin = max((last - first) // 4, 500 * MILLISECOND)
     known = min((span.start for span in record.roles), default=0)
     window = (max(first - margin, min(first, known)), last + margin)
@@ -119,7 +120,8 @@ def around(record: RunRecord, anomaly: Anomaly, name: str) -> Markup | None:
 
 def meanwhile(record: RunRecord, example: Counterexample, name: str) -> Markup | None:
     """Draws the nodes during a counterexample, if one of several leaders has answered in it."""
-    calls, (first, last) = [actor.operation for actor in example.actors], example.window
+    calls = [actor.operation for actor in example.actors]
+    (first, last) = example.window
     if not any(
         called_node(call) in pair.nodes and pair.start <= end_of(call) <= pair.end
         for pair in marked_rivals(record, record.roles)
@@ -174,7 +176,8 @@ def draw(
             if span.node == node:
                 _lane(picture, frame, span, y)
     for pair in at_once:
-        left, right = frame.at(pair.start), frame.at(pair.end)
+        left = frame.at(pair.start)
+        right = frame.at(pair.end)
         picture.rect("rivals", left, top - PITCH - 10, max(right - left, 3), BAR)
         picture.rect("both", left, top - 14, max(right - left, 3), PITCH * len(nodes) - 4)
     _label_rivals(picture, frame, at_once)
@@ -227,7 +230,8 @@ def _draw_faults(
 
 
 def _lane(picture: Picture, frame: Frame, span: RoleSpan, y: float) -> None:
-    left, right = frame.at(span.start), frame.at(span.end)
+    left = frame.at(span.start)
+    right = frame.at(span.end)
     width = max(right - left, 2)
     term = f"term {span.term}" if span.term else ""
     if not span.sure:
@@ -291,7 +295,8 @@ def _disks(picture: Picture, frame: Frame, anomaly: Anomaly, nodes: Sequence[str
     if not there:
         return
     x = frame.right + 22
-    copies, needed = sum(disk.holds for disk in there), len(nodes) // 2 + 1
+    copies = sum(disk.holds for disk in there)
+    needed = len(nodes) // 2 + 1
     picture.text("who", x, frame.top - 22, f"on disk at {instant(anomaly.at_ns or 0)}")
     for disk in there:
         y = frame.top + PITCH * nodes.index(disk.node)

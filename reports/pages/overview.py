@@ -43,7 +43,8 @@ def draw(report: Report, figures: Figures, name: str) -> tuple[Markup, ...]:
 
 def probability(report: Report, name: str) -> Markup | None:
     """Draws the probability of the violation, on the time axis of the other pictures."""
-    curve, frame = report.curve, _frame(report)
+    curve = report.curve
+    frame = _frame(report)
     if curve is None or not curve.points:
         return None
     top = 18 + LABEL * len(curve.labelled)
@@ -53,7 +54,8 @@ def probability(report: Report, name: str) -> Markup | None:
 
     picture = _plot(report, name, [(percent(it), place(it)) for it in (0.0, 0.5, 1.0)])
     for rise in curve.rises:
-        left, right = frame.at(rise.start), frame.at(rise.end)
+        left = frame.at(rise.start)
+        right = frame.at(rise.end)
         picture.rect("jump", min(left, right - 3), top, max(right - left, 3), HEIGHT - top)
     for row, rise in enumerate(curve.labelled):
         x = frame.at(rise.trigger)
@@ -68,7 +70,8 @@ def probability(report: Report, name: str) -> Markup | None:
         picture.line("interval", x, place(it.low), x, place(it.high))
         picture.add("circle", {"class": "estimate", "cx": x, "cy": place(it.probability), "r": 3})
     for row, rise in enumerate(curve.labelled):
-        x, letter = frame.at(rise.trigger), text_width("x", 12)
+        x = frame.at(rise.trigger)
+        letter = text_width("x", 12)
         is_right = frame.right - x >= min(text_width(rise.label, 12) + 6, x - LEFT)
         words = shorten(rise.label, int(((frame.right - x if is_right else x - LEFT) - 6) / letter))
         anchor = "start" if is_right else "end"
@@ -77,7 +80,8 @@ def probability(report: Report, name: str) -> Markup | None:
 
 
 def _copies(report: Report, copies: Copies, name: str) -> Markup:
-    frame, most = _frame(report), len(copies.nodes)
+    frame = _frame(report)
+    most = len(copies.nodes)
 
     def place(number: float) -> float:
         return HEIGHT - 8 - number / most * (HEIGHT - 32)
@@ -130,7 +134,8 @@ def _plot(report: Report, name: str, ticks: Sequence[tuple[str, float]]) -> Pict
 
     ``ticks`` has the label and the height of each horizontal line.
     """
-    picture, frame = Picture(name, "lanes"), _frame(report)
+    picture = Picture(name, "lanes")
+    frame = _frame(report)
     for fault in banded_faults(report.record):
         if fault.began_ns is not None:
             picture.band(fault_colour(fault.kind), frame.edges(fault), 8, HEIGHT - 8)
@@ -153,7 +158,8 @@ def _steps(report: Report, figures: Figures, heights: list[float | None]) -> str
     parts: list[str] = []
     for bucket, y, before in zip(figures.buckets, heights, [None, *heights], strict=False):
         if y is not None:
-            left, right = frame.at(bucket.start), frame.at(bucket.end)
+            left = frame.at(bucket.start)
+            right = frame.at(bucket.end)
             parts.append(f"{'M' if before is None else 'L'}{left:.1f} {y:.1f}H{right:.1f}")
     return "".join(parts) or "M0 0"
 

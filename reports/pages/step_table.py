@@ -40,7 +40,8 @@ class StepTable:
     @classmethod
     def of(cls, report: Report, story: Story) -> StepTable:
         """The table for the story of a report."""
-        states, nodes = NodeStates(report.record), story.nodes
+        states = NodeStates(report.record)
+        nodes = story.nodes
         faults = defaultdict[int | None, list[str]](list)
         for fault in report.record.ordinary_faults:
             faults[story.place_of(fault)].append(fault.id)

@@ -115,7 +115,9 @@ def _layout(example: Counterexample, bars: Sequence[ShownOperation]) -> _Layout:
 
 def _label_room(shown: ShownOperation, follower: ShownOperation, example: Counterexample) -> Need:
     """Room for a label inside its bar or behind it, so that the next bar does not cover it."""
-    start, end, wide = shown.operation.start, shown.operation.end, _outside(shown, example)
+    start = shown.operation.start
+    end = shown.operation.end
+    wide = _outside(shown, example)
     if end is not None and start < end and not shown.culprit:
         return Need(start, end, wide)
     return Need(start if end is None else end, follower.operation.start, wide)
@@ -142,7 +144,8 @@ def _definitions(name: str) -> str:
 
 def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> None:
     for number, fault in enumerate(example.faults):
-        first, last = layout.scale.instants[0], layout.scale.instants[-1]
+        first = layout.scale.instants[0]
+        last = layout.scale.instants[-1]
         began = first if fault.began_ns is None else fault.began_ns
         left = LEFT if began < first else layout.scale.at(began)
         healing, right = (
@@ -150,7 +153,8 @@ def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> 
             for at_ns in (fault.full_until_ns, fault.ended_ns)
         )
         colour = fault_colour(fault.kind)
-        y, top = 20 + 19.0 * number, layout.top - 33
+        y = 20 + 19.0 * number
+        top = layout.top - 33
         # The band covers the operations. The text above them names the fault.
         picture.band(colour, (left, healing, right), top, layout.height - top - 10)
         picture.rect(f"pole {colour}", left, y - 11, 2, top - y + 11)
@@ -188,8 +192,10 @@ def _draw_edges(picture: Picture, example: Counterexample, layout: _Layout) -> N
         # The row of a process already shows the order of its operations.
         if last is None or last.operation.process == item.process:
             continue
-        x1, y1 = layout.end(last.operation), layout.row_y(last.operation.process)
-        x2, y2 = layout.start(item), layout.row_y(item.process)
+        x1 = layout.end(last.operation)
+        y1 = layout.row_y(last.operation.process)
+        x2 = layout.start(item)
+        y2 = layout.row_y(item.process)
         y1 += BAR / 2 if y2 > y1 else -BAR / 2
         picture.path(
             "edge",
@@ -202,7 +208,9 @@ def _draw_edges(picture: Picture, example: Counterexample, layout: _Layout) -> N
             f"{numeral(last.number or 0)} was answered, "
             f"{numeral(shown.number or 0)} was called {later}"
         )
-        x, y, wide = x1 + 8, y2 - 20, text_width(words, 13)
+        x = x1 + 8
+        y = y2 - 20
+        wide = text_width(words, 13)
         clash = any(
             abs(y - top) < 15 and x < end and start < x + wide for top, start, end in labels
         )
@@ -215,14 +223,17 @@ def _draw_bar(
     picture: Picture, shown: ShownOperation, example: Counterexample, layout: _Layout
 ) -> None:
     item = shown.operation
-    left, right, y = layout.start(item), layout.end(item), layout.row_y(item.process)
+    left = layout.start(item)
+    right = layout.end(item)
+    y = layout.row_y(item.process)
     width = max(right - left, 3.0)
     kind = "bad" if shown.culprit else ("beside" if shown.number is None else "op")
     words = _bar_label(shown)
     if item.end is None:
         words += " no answer"
         # Without an answer the operation has no end, so its bar has no right side.
-        top, low = y - BAR / 2, y + BAR / 2
+        top = y - BAR / 2
+        low = y + BAR / 2
         picture.rect(f"fill {kind}", left, top, width, BAR)
         picture.path(f"open {kind}", f"M{right:.1f} {top:g}H{left:.1f}V{low:g}H{right:.1f}")
     else:
@@ -236,7 +247,8 @@ def _draw_bar(
     x = left + 8 if inside else right + 8
     anchor = "start"
     if not inside and x + wide > layout.right + 4:
-        x, anchor = left - 8, "end"
+        x = left - 8
+        anchor = "end"
     legal = shown.culprit and bool(example.legal)
     picture.text(css, x, y - 1 if legal else y + 5, words, anchor)
     if legal:

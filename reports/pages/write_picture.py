@@ -21,7 +21,10 @@ from harness.reports.pages.svg import Picture, text_width
 from harness.reports.timescale import Scale, scale
 from harness.reports.words import instant, shorten
 
-TOP, PITCH, BAR, STRIP = 30.0, 44.0, 20.0, 15.0
+TOP = 30.0
+PITCH = 44.0
+BAR = 20.0
+STRIP = 15.0
 RIGHT = WIDTH - 150
 TIME_ROOM = 62.0
 MOST_LEADERS = 3
@@ -30,7 +33,8 @@ MOST_LEADERS = 3
 
 def draw(record: RunRecord, write: FollowedWrite, name: str) -> Markup:
     """The picture from the call of the write to the wrong answer."""
-    picture, axis = Picture(name, "lanes copies"), _axis(record, write)
+    picture = Picture(name, "lanes copies")
+    axis = _axis(record, write)
     bottom = TOP + PITCH * len(write.nodes)
     _draw_times(picture, axis, bottom)
     roles = [span for span in record.roles if span.role in (LEADER, DOWN) and span.sure]
@@ -48,7 +52,8 @@ def draw(record: RunRecord, write: FollowedWrite, name: str) -> Markup:
 
 
 def _axis(record: RunRecord, write: FollowedWrite) -> Scale:
-    first, last = write.counted.operation.start, end_of(write.culprit)
+    first = write.counted.operation.start
+    last = end_of(write.culprit)
     times: list[int | None] = [first, write.counted.acknowledged_ns, last]
     for copy in write.counted.copies:
         times += [copy.written_ns, copy.durable_ns, copy.removed_ns]
@@ -69,12 +74,14 @@ def _draw_times(picture: Picture, axis: Scale, bottom: float) -> None:
 
 def _draw_states(picture: Picture, axis: Scale, spans: Sequence[RoleSpan], y: float) -> None:
     """Draws a strip for each period in which a node's state stayed the same."""
-    first, last = axis.instants[0], axis.instants[-1]
+    first = axis.instants[0]
+    last = axis.instants[-1]
     spans = [span for span in spans if span.start < last and span.end > first]
     edges = sorted({at_ns for span in spans for at_ns in (span.start, span.end)})
     for words, group in groupby(pairwise(edges), lambda period: _state(spans, period[0])):
         periods = [*group]
-        left, right = axis.at(periods[0][0]), axis.at(periods[-1][1])
+        left = axis.at(periods[0][0])
+        right = axis.at(periods[-1][1])
         if words and left < right:
             picture.rect("leads" if words == LEADER else "away", left, y, right - left, STRIP)
             fitted(picture, "in", left + 4, y + 12, right - left - 6, words, "")
@@ -101,7 +108,8 @@ def _draw_copies(picture: Picture, axis: Scale, write: FollowedWrite, node: str,
         if copy.node == node:
             again = (axis.at(later.written_ns) for later in copies if later.written_ns > at_ns)
             x = axis.at(at_ns) + 3
-            room, words = min(again, default=RIGHT) - x, f"✕ {copy.removed_by or 'lost'}"
+            room = min(again, default=RIGHT) - x
+            words = f"✕ {copy.removed_by or 'lost'}"
             fitted(picture, "violation", x, y + 15, room, words, "✕")
 
 

@@ -45,7 +45,8 @@ class LiveView:
     """
 
     def __init__(self, terminal: Terminal, say: Callable[[str], None]) -> None:
-        self._say, self._terminal = say, terminal
+        self._say = say
+        self._terminal = terminal
         self._progress = Progress()
         self._live = Live(
             console=terminal,
@@ -123,13 +124,15 @@ def _nodes(progress: Progress) -> list[Text]:
 
 
 def _figures(progress: Progress) -> list[Text]:
-    counts, target = progress.counts, progress.plan.spec.rate if progress.plan else 0.0
+    counts = progress.counts
+    target = progress.plan.spec.rate if progress.plan else 0.0
     wanted = f"  target {target:g}/s" if target else ""
     first = Text(f"ops  {counts.total():,}  {progress.rate():.0f}/s{wanted}")
     second = Text(f"ok   {counts[OK]:,}", style="green")
     second.append(f"   failed {counts[FAIL]:,}", style="yellow")
     second.append(f"   unknown {counts[INFO]:,}", style="magenta")
-    p50, p99 = progress.quantile(0.5), progress.quantile(0.99)
+    p50 = progress.quantile(0.5)
+    p99 = progress.quantile(0.99)
     third = Text("p50  -" if p50 is None else f"p50  {show_ms(p50)}")
     third.append("" if p99 is None else f"   p99 {show_ms(p99)}")
     live_check = []

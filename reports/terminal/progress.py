@@ -60,15 +60,18 @@ class Progress:
             case RunStarted(plan) | LoadBegan(plan=Plan() as plan):
                 self.plan = plan
             case PhaseBegan(at_ns, phase):
-                self.at_ns, self.phase = at_ns, phase
+                self.at_ns = at_ns
+                self.phase = phase
             case NodesSampled(at_ns, statuses):
-                self.at_ns, self._is_sampled = at_ns, True
+                self.at_ns = at_ns
+                self._is_sampled = True
                 self.statuses = {status.node: status for status in statuses}
             case FaultChanged(at_ns, record):
                 self.at_ns = at_ns
                 self.faults[record.id] = record
             case JudgedSoFar(at_ns):
-                self.at_ns, self.so_far = at_ns, event
+                self.at_ns = at_ns
+                self.so_far = event
             case Checked(at_ns, result):
                 self.at_ns = at_ns
                 self.results.append(result)

@@ -114,7 +114,8 @@ class Summary:
                 yield from self._wrapped(f"  {hint}", 4)
 
     def _checklist(self) -> Iterator[str]:
-        lines, remarks = suites.checklist_lines(self.suite), suites.checklist_remarks(self.suite)
+        lines = suites.checklist_lines(self.suite)
+        remarks = suites.checklist_remarks(self.suite)
         if lines or remarks:
             yield from ("", "Checklist:")
         width = max((len(count(line.count)) for line in lines), default=0)
@@ -163,7 +164,8 @@ class Summary:
 
     def _failure(self, failure: SuiteFailure, detail: Detail) -> Iterator[str]:
         head = f"{outcome_style(failure.word)[0]} {failure.system}  {suites.title(failure)}"
-        sentence, cause = suites.headline(failure), suites.cause(failure)
+        sentence = suites.headline(failure)
+        cause = suites.cause(failure)
         if detail > Detail.CAUSE:
             yield ""
             head += f"  ({suites.status(failure)})" if suites.is_failure(failure) else ""

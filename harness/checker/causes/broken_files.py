@@ -30,7 +30,8 @@ def broken_file(record: RunRecord, anomaly: Anomaly) -> str:
 
 def _behind_exit(record: RunRecord, anomaly: Anomaly) -> str:
     """The server names an emptied file, or has never worked again after the loss."""
-    node, dead_ns = anomaly.nodes[0], dead_since(record, anomaly) or anomaly.at_ns or 0
+    node = anomaly.nodes[0]
+    dead_ns = dead_since(record, anomaly) or anomaly.at_ns or 0
     suspect = suspect_of(record.faults, node, dead_ns, anomaly.detail)
     if suspect is None:
         return ""

@@ -19,7 +19,8 @@ from harness.core.run import RunRecord
 from harness.core.units import FOREVER, show_ms
 from harness.core.verdict import Anomaly
 
-MOST_HITS, MOST_ANOMALIES = 3, 30
+MOST_HITS = 3
+MOST_ANOMALIES = 30
 
 
 def hit_at_call(record: RunRecord, anomaly: Anomaly) -> Cause | None:
@@ -87,7 +88,8 @@ def suspects(record: RunRecord, anomaly: Anomaly) -> list[tuple[Hit, str]]:
     if not (hits := _hits(record)):
         return []
     anomalies = (other for result in record.results for other in result.anomalies[:MOST_ANOMALIES])
-    tried, blame = Counter(hit.step.point for hit in hits), defaultdict[str, float](float)
+    tried = Counter(hit.step.point for hit in hits)
+    blame = defaultdict[str, float](float)
     for points in (_matches(record, other, hits) for other in anomalies):
         for point in points:
             blame[point] += 1 / len(points) / (tried[point] + 1)

@@ -98,7 +98,8 @@ def election_before_stall(record: RunRecord, _anomaly: Anomaly) -> Cause | None:
         aftermath = Aftermath(record, write, copies)
         own = aftermath.leader_without_write(end_ns) or aftermath.last_leader(end_ns)
         if own and not (unmet and (own.at_ns or 0) > end_ns):
-            call, when = write.operation, show_ms(write.acknowledged_ns)
+            call = write.operation
+            when = show_ms(write.acknowledged_ns)
             words = (
                 f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
                 f"acknowledged {when} into the run."
@@ -222,7 +223,8 @@ def _copies_of(
 
 
 def _story(write: WriteCopies, copies: Copies, until_ns: int, anomaly: Anomaly) -> Iterator[str]:
-    operation, synced = write.operation, write.durable
+    operation = write.operation
+    synced = write.durable
     files = [copy.file for copy in write.copies if copy.written_ns <= write.acknowledged_ns]
     places = (
         (synced, "synced on"),
@@ -250,7 +252,8 @@ def _story(write: WriteCopies, copies: Copies, until_ns: int, anomaly: Anomaly) 
 
 def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -> Cause | None:
     """The first thing that went wrong with a write that a read at this time lacks."""
-    acknowledged_ns, removed = write.acknowledged_ns, _removed(write, at_ns)
+    acknowledged_ns = write.acknowledged_ns
+    removed = _removed(write, at_ns)
     # A change of the members may lower the majority. This excuses no habit of early answers.
     early = [one for one in copies.short if one.acknowledged_ns < acknowledged_ns]
     write = replace(write, majority=max(one.majority for one in (write, *early)))
@@ -283,7 +286,8 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
 
 
 def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> Cause | None:
-    at_ns, is_alone = write.acknowledged_ns, len(copies.nodes) == 1
+    at_ns = write.acknowledged_ns
+    is_alone = len(copies.nodes) == 1
     others = [*copies.writes.values(), *copies.doubtful.values()]
     if not write.written and not _is_usual([bool(one.copies) for one in others], NEARLY_ALL):
         return None  # The files hide many writes.

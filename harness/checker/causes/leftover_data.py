@@ -84,16 +84,19 @@ def _has_left(other: RunRecord, record: RunRecord) -> bool:
 
     Values repeat in each run, so a defect could fit one key by chance.
     """
-    calls, is_found = other.history.operations, False
+    calls = other.history.operations
+    is_found = False
     finals = [pair for call in calls if call.final for pair in _returned(call)]
     sent = [pair for call in calls for pair in _sent(call)]
     for key in [*dict(finals)][:_COMPARED_KEYS]:
-        final, first = _of_key(finals, key), _first_answer(record, key)
+        final = _of_key(finals, key)
+        first = _first_answer(record, key)
         if not (final and first):
             continue
         seen = _of_key(_returned(first.read), key)
         if _has_sums(record):
-            fits, is_written = _largest(final) <= _largest(seen), _largest(final) > 0
+            fits = _largest(final) <= _largest(seen)
+            is_written = _largest(final) > 0
         else:
             fits = bool(seen) and (not first.values or first.values <= final <= seen)
             is_written = bool(final & _of_key(sent, key))

@@ -157,7 +157,8 @@ def not_on_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if not crashes:
         return None
     how = f"{how_ended(crashes[0])} ({', '.join(map(short_name, crashes))})"
-    leader, at_ns = only_leader(record), crashes[0].began_ns
+    leader = only_leader(record)
+    at_ns = crashes[0].began_ns
     if leader and any(it.nodes_with(Effect.DOWN) == (leader,) for it in crashes):
         words = (
             f"Acknowledged data was lost when {leader}, the only leader, was {how}. It keeps its "
@@ -249,7 +250,8 @@ def _leaders_in_partitions(record: RunRecord) -> Iterator[_Discarded]:
             leading.append(span)
     faults = {fault.id: fault for fault in record.faults}
     for period in isolations(record.faults, nodes):
-        fault, start = faults[period.fault], period.since
+        fault = faults[period.fault]
+        start = period.since
         for old in leading:
             if old.node != period.node or not old.start <= start < old.end:
                 continue

@@ -76,7 +76,8 @@ def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -
 
     This rule also works if the leaders are unknown.
     """
-    node, at_ns = culprit.node or "", end_of(culprit)
+    node = culprit.node or ""
+    at_ns = end_of(culprit)
     before = [it for it in named_by(record, anomaly) if it.end and it.end < culprit.start]
     newer = max(before, key=end_of, default=None)
     nodes = record.plan.nodes if record.plan else ()
@@ -124,7 +125,8 @@ def discarded_value(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     culprit = culprit_of(record, anomaly)
     if anomaly.kind != findings.DIRTY_READ or not (culprit and culprit.node):
         return None
-    node, at_ns = culprit.node, end_of(culprit)
+    node = culprit.node
+    at_ns = end_of(culprit)
     role = role_at(record, node, at_ns)
     if isolated := _cut_off_or_replaced(record, culprit, role):
         return Cause(causes.UNCOMMITTED_READ, node, at_ns, (isolated,))
@@ -172,7 +174,8 @@ def _new_leader(record: RunRecord, culprit: Operation) -> str:
         span = newest(item)
         return end_of(item) - span.start if span and span.start > 0 else None
 
-    since, leader = since_election(culprit), newest(culprit)
+    since = since_election(culprit)
+    leader = newest(culprit)
     if since is None or leader is None or since > JUST_ELECTED_NS:
         return ""
     times = [since_election(it) for it in record.history.operations if shows_data(it)]
@@ -187,7 +190,8 @@ def _lagging_follower(
     record: RunRecord, anomaly: Anomaly, culprit: Operation, role: RoleSpan | None
 ) -> str:
     """Rule: a connected follower answered with old data while the leader did not change."""
-    node, at_ns = culprit.node or "", end_of(culprit)
+    node = culprit.node or ""
+    at_ns = end_of(culprit)
     # The leader itself has every write that it acknowledged.
     known = [it.end or 0 for it in named_by(record, anomaly) if not shows_data(it)]
     since = min(max(known, default=0), culprit.start) - JUST_ELECTED_NS

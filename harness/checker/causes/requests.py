@@ -196,7 +196,8 @@ def _during(fault: FaultRecord, calls: Iterable[Operation]) -> list[Operation]:
 def _changes_behind(record: RunRecord, anomaly: Anomaly) -> list[Operation]:
     """The changes of a proof, and equal ones. Any earlier addition is part of a wrong sum."""
     named = named_by(record, anomaly)
-    until_ns, asked = max(map(end_of, named), default=0), {call.call for call in named}
+    until_ns = max(map(end_of, named), default=0)
+    asked = {call.call for call in named}
     return [
         call
         for call in record.history.operations

@@ -36,7 +36,8 @@ def separate_nodes(record: RunRecord, anomaly: Anomaly, signs: SetUpSigns) -> Ca
     ]
     if len(groups) < 2 or not any(anomaly in result.anomalies for result in failed):
         return None
-    checks, early = [result.checker for result in failed], _early_calls(record)
+    checks = [result.checker for result in failed]
+    early = _early_calls(record)
     if not _pass_alone(record, checks, early, groups):
         return None
     is_broken_early = Verdict.INVALID in _verdicts(record, checks, early)

@@ -38,7 +38,8 @@ def lost_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a node lost its disk and rejoined with its old identity."""
     if anomaly.kind not in (findings.COMMITTED_ENTRY_FORGOTTEN, findings.TERM_WENT_BACK):
         return None
-    node, at_ns = _node(anomaly), anomaly.at_ns or 0
+    node = _node(anomaly)
+    at_ns = anomaly.at_ns or 0
     before = (it for it in record.faults if (it.began_ns or 0) <= at_ns)
     emptied = (it for it in before if node in it.nodes_with(Effect.DISK_EMPTIED))
     if not (lost := [it for it in emptied if node not in it.nodes_with(Effect.VOTE_LOST)]):
@@ -52,7 +53,8 @@ def lost_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 def elections_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a node that was cut off started one election after the other."""
-    node, at_ns = _node(anomaly), anomaly.at_ns or 0
+    node = _node(anomaly)
+    at_ns = anomaly.at_ns or 0
     since = cut_off_since(record, node or "", at_ns)
     if anomaly.kind != findings.NO_PRE_VOTE or since is None:
         return None
@@ -82,7 +84,8 @@ def _harm_to_files(record: RunRecord, anomaly: Anomaly) -> Iterator[str]:
 
     A server may survive one start with a damaged file, and fail at the next.
     """
-    node, dead_ns = _node(anomaly), dead_since(record, anomaly) or anomaly.at_ns or 0
+    node = _node(anomaly)
+    dead_ns = dead_since(record, anomaly) or anomaly.at_ns or 0
     losses = sorted(
         (span.start_ns, short_name(fault), undone_words(span))
         for fault in record.faults

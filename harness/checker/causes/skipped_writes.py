@@ -31,7 +31,9 @@ class Aftermath:
     """What followed a write, until another call repeated or replaced its value."""
 
     def __init__(self, record: RunRecord, write: WriteCopies, copies: Copies) -> None:
-        self._record, self._write, self._copies = record, write, copies
+        self._record = record
+        self._write = write
+        self._copies = copies
         own = write.operation
         calls = [
             call
@@ -89,7 +91,8 @@ class Aftermath:
         """The next writes began at a node without this one, and a node with it accepted them."""
         at_others = (one for one in self._later if one.written - self._had)
         for one in islice(at_others, NEXT_WRITES):
-            first, call = one.copies[0], one.operation
+            first = one.copies[0]
+            call = one.operation
             if self._lacks(first.node) and one.written & self._had:
                 words = (
                     f"{first.node} never stored the write, but seems to have become the leader. "

@@ -67,7 +67,9 @@ def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Ano
 def _steps(transaction: Operation, indexes: Iterator[int]) -> Iterator[Operation]:
     is_answered = transaction.outcome is Outcome.OK
     for name, key, value in steps_of(transaction):
-        call, result = Call("append" if name == APPEND else "write", key, value), None
+        call = Call("append" if name == APPEND else "write", key, value)
+        result = None
         if name not in WRITES:
-            call, result = Call("read", key), value if is_answered else None
+            call = Call("read", key)
+            result = value if is_answered else None
         yield replace(transaction, index=next(indexes), call=call, result=result)

@@ -26,7 +26,8 @@ class CopyCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check on a run whose disks have counted writes."""
-        copies, plan = evidence.copies, evidence.plan
+        copies = evidence.copies
+        plan = evidence.plan
         assert copies and plan
         if not copies.short:
             reason = f"{counted(len(copies.writes), 'write')} had enough synced copies"
@@ -42,7 +43,8 @@ def owes_copies(plan: Plan, copies: Copies) -> bool:
 
 def shortage(copies: Copies) -> str:
     """A clause about the writes with too few copies."""
-    short, nodes = copies.short, len(copies.nodes)
+    short = copies.short
+    nodes = len(copies.nodes)
     where = f" on a majority of the {nodes} disks" if nodes > 1 else ""
     words = (
         f"for {len(short):,} of {counted(len(copies.writes), 'write')}, no synced copy was "
@@ -56,7 +58,8 @@ def shortage(copies: Copies) -> str:
 def few_copies(copies: Copies, plan: Plan) -> Doubt:
     """The doubt about the first write with too few copies."""
     write = copies.short[0]
-    call, holders = write.operation, sorted(write.durable)
+    call = write.operation
+    holders = sorted(write.durable)
     synced = f"only {listed(holders)}" if holders else "no node"
     sentence = (
         f"{call.words()}{in_key(call.call.key)} was acknowledged {show_ms(write.acknowledged_ns)} "

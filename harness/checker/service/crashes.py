@@ -93,7 +93,8 @@ def _doubts(
     """A doubt for each message. A server that has crashed or stays down is a violation instead."""
     failed = [one.ended for one in crashes]
     failed += filter(None, (recovery.gone, recovery.failed_start)) if recovery else ()
-    reported, messages = {one.node for one in failed}, {Exited.of(one).line for one in failed}
+    reported = {one.node for one in failed}
+    messages = {Exited.of(one).line for one in failed}
     doubts: dict[str, Doubt] = {}
     for one in (one for one in unexplained if one.ended.node not in reported):
         doubt = Doubt(
@@ -114,7 +115,9 @@ def _first(exits: list[ServerExit]) -> str:
 
 
 def _anomaly(crash: ServerExit) -> Anomaly:
-    sentence, node, exited = f"{exit_words(crash)}.", crash.ended.node, Exited.of(crash.ended)
+    sentence = f"{exit_words(crash)}."
+    node = crash.ended.node
+    exited = Exited.of(crash.ended)
     lines = exited.lines
     first = max(0, min(len(lines) - QUOTED, telling_line(lines) - 1))
     around = lines[first : first + QUOTED]

@@ -27,7 +27,8 @@ class DetectorCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Reads the logs. The check ``crashes`` judges the lines with which servers have exited."""
-        anomalies, doubts = (*_reports(evidence),)[:SHOWN], (*_panics(evidence),)[:SHOWN]
+        anomalies = (*_reports(evidence),)[:SHOWN]
+        doubts = (*_panics(evidence),)[:SHOWN]
         if anomalies:
             reason = anomalies[0].sentence.removesuffix(".")
             return CheckResult(self.name, Verdict.INVALID, reason, anomalies)

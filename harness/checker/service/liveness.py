@@ -50,7 +50,8 @@ class LivenessCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check on a run that has waited for its recovery."""
-        recovery, excuses = last_of(evidence.events, Recovery), Excuses.of(evidence)
+        recovery = last_of(evidence.events, Recovery)
+        excuses = Excuses.of(evidence)
         assert recovery
         if recovery.error:
             result = _not_ready(evidence, recovery, excuses)
@@ -116,7 +117,8 @@ def _not_ready(evidence: Evidence, recovery: Recovery, excuses: Excuses) -> Chec
 
 def _no_progress(evidence: Evidence, recovery: Recovery, left: list[FaultRecord]) -> Anomaly:
     """The violation of a cluster that does not serve, although each server can start."""
-    error, gone = recovery.error, recovery.gone
+    error = recovery.error
+    gone = recovery.gone
     sentence = f"All faults were undone, but the cluster does not serve as before: {error}"
     if left:
         sentence = f"The system did not let the harness undo {_unfinished(left)}"
@@ -209,7 +211,8 @@ def _excuse_of(unmet: Unmet, evidence: Evidence, excuses: Excuses) -> str:
 
 def _of_overload(evidence: Evidence, excuses: Excuses) -> dict[str, Value]:
     """The figures by which other checks know that the final reads did not get their time."""
-    starvation, reads = excuses.starvation, last_of(evidence.events, FinalReadsEnded)
+    starvation = excuses.starvation
+    reads = last_of(evidence.events, FinalReadsEnded)
     overloaded_ns = sum(one.until_ns - one.since_ns for one in starvation.periods)
     if reads is None:  # They were interrupted, if they had begun.
         finals = of_form(evidence.history.operations, lambda call: call.final)
@@ -223,7 +226,8 @@ def _of_overload(evidence: Evidence, excuses: Excuses) -> dict[str, Value]:
 
 def _with_clients(result: CheckResult, clients: ClientSigns) -> CheckResult:
     """Adds what the verdict should say about the clients, if anything."""
-    figures, remarks = dict(result.figures), list[str]()
+    figures = dict(result.figures)
+    remarks = list[str]()
     if clients.taken_over_ns:
         figures[TAKEN_OVER] = clients.taken_over_ns[0]
     if result.anomalies and clients.obstacle:

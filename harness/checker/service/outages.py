@@ -56,9 +56,11 @@ class OutageCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check on a run that has waited for its recovery."""
-        plan, recovery = evidence.plan, last_of(evidence.events, Recovery)
+        plan = evidence.plan
+        recovery = last_of(evidence.events, Recovery)
         assert plan and recovery
-        operations, excuses = [*evidence.history.operations], Excuses.of(evidence)
+        operations = [*evidence.history.operations]
+        excuses = Excuses.of(evidence)
         outages = Outages(
             plan,
             evidence.faults,
@@ -136,7 +138,8 @@ class Outages:
         """Names a longer outage after the load. The check ``liveness`` judges it."""
         timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
         since, until = longest_wait(operations, recovery_ns, timeout_ns)
-        remark, longest_ms = result.figures.get(REMARK, ""), result.figures.get("longest_ms")
+        remark = result.figures.get(REMARK, "")
+        longest_ms = result.figures.get("longest_ms")
         # The harness itself needs a moment between the load and the final reads.
         least_ns = PAUSE_NS + longest_ms * MILLISECOND if isinstance(longest_ms, int) else FOREVER
         if until - since > least_ns:
@@ -149,7 +152,8 @@ class Outages:
 
     def _calm_parts(self, outage: Outage) -> Iterator[tuple[int, int, bool]]:
         """The parts of an outage without a fault, and whether each one follows a fault."""
-        until, healed = min(outage.until, self.exit_ns), -AFTERMATH_NS
+        until = min(outage.until, self.exit_ns)
+        healed = -AFTERMATH_NS
         spans = [(began, ended) for began, ended, _ in _spans(self.faults)]
         for began, ended in (*sorted([*spans, *self.repairs]), (FOREVER, FOREVER)):
             since = max(outage.since, healed)
@@ -163,12 +167,14 @@ class Outages:
         if not spec.max_outage_s:
             return ""
         for since, until, recovers in self._calm_parts(outage):
-            limit_s, flag = spec.max_outage_s, "--max-outage"
+            limit_s = spec.max_outage_s
+            flag = "--max-outage"
             # A fault may give a node another role, so ``liveness`` counts the serving nodes.
             if recovers and outage.node:
                 continue
             if recovers and self.plan.longest_recovery_s > limit_s:
-                limit_s, flag = self.plan.longest_recovery_s, "--recovery-timeout"
+                limit_s = self.plan.longest_recovery_s
+                flag = "--recovery-timeout"
             excused_ns = starvation.excused_ns(since, until)
             excused_ns += self.excuses.of_clients_ns(outage, since, until)
             if until - since - excused_ns > limit_s * SECOND:
@@ -197,7 +203,8 @@ class Outages:
         return ""
 
     def _circumstances(self, outage: Outage) -> str:
-        since, until = outage.since, outage.until
+        since = outage.since
+        until = outage.until
         spans = _spans(ordinary_faults(self.faults))
         faults = (fault for began, ended, fault in spans if began < until and since < ended)
         found = [f"the {fault.kind} fault {fault.id}" for fault in faults][:1]

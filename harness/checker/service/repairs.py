@@ -40,7 +40,8 @@ class RepairCheck:
 
 def _anomaly(repair: Repair, evidence: Evidence) -> Anomaly:
     """The last step must stay the server's message, because the likely cause quotes it."""
-    node, at_ns = repair.failed.node, repair.failed.at_ns
+    node = repair.failed.node
+    at_ns = repair.failed.at_ns
     anomaly = failed_start(evidence.faults, node, Exited.of(repair.failed), at_ns, at_ns)
     first, *others = anomaly.steps
     return replace(

@@ -15,7 +15,9 @@ CRASH_STATES = "crash-states"
 """The name of the check whose result sums up a search."""
 FEWEST_STATES = 10
 """A search that has tried fewer states, and not all, is too short to count."""
-CRASH_FILE, DATA_FILE, START_FILE = "crash.json", "data.tar.gz", "start-server.sh"
+CRASH_FILE = "crash.json"
+DATA_FILE = "data.tar.gz"
+START_FILE = "start-server.sh"
 
 
 @dataclass(frozen=True, slots=True)

@@ -116,9 +116,11 @@ class _Watch:
 
     def __init__(self, limits: Limits, scale: float) -> None:
         self.exceeded = ""
-        self._limits, self._scale = limits, scale
+        self._limits = limits
+        self._scale = scale
         self._thread = _thread.get_ident()
-        self._lock, self._running = _thread.allocate_lock(), _thread.allocate_lock()
+        self._lock = _thread.allocate_lock()
+        self._running = _thread.allocate_lock()
         self._armed = True
         self._renew()
 
@@ -173,7 +175,8 @@ class _Watch:
         most = min(MEMORY_BYTES * self._scale, max(self._limits.memory_bytes, LEAST_BYTES))
         if resident() - self._first_bytes > most:
             return "memory"
-        now, cpu = time.perf_counter(), time.process_time()
+        now = time.perf_counter()
+        cpu = time.process_time()
         if now < self._deadline:
             return ""
         then, cpu_then = self._late_since = self._late_since or (now, cpu)

@@ -19,7 +19,8 @@ LIMIT_S = 5.0
 
 MOST = 16
 """The maximum number of settings in one answer."""
-LONGEST_NAME, LONGEST_VALUE = 40, 160
+LONGEST_NAME = 40
+LONGEST_VALUE = 160
 _LONGEST_SEARCHED = 2000
 """A longer text is left out, because the search for passwords in it would take too long."""
 _DEEPEST = 3

@@ -29,7 +29,8 @@ def titled(finding: Finding) -> Finding:
     """The finding with its title. A run without a violation has none."""
     if not finding.symptom:
         return replace(finding, title="")
-    harm, fact = _harm(finding), _fact(finding)
+    harm = _harm(finding)
+    fact = _fact(finding)
     return replace(finding, title=f"{harm} ({fact})" if fact else harm)
 
 

@@ -30,7 +30,9 @@ class Parser:
     """
 
     def __init__(self) -> None:
-        self.rest, self.has_skipped, self.has_hole = "", False, False
+        self.rest = ""
+        self.has_skipped = False
+        self.has_hole = False
         self._has_begun = False
         self._decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
 
@@ -41,13 +43,15 @@ class Parser:
             text = text.lstrip("\0")
             self._has_begun = bool(text)
         self.has_hole |= "\0" in text
-        values, at = [], _after_gap(text, 0)
+        values = []
+        at = _after_gap(text, 0)
         while at < len(text) and (found := self._next(text, at)):
             values.append(found[0])
             at = _after_gap(text, found[1])
         self.rest = text[at:]
         if len(self.rest) > LONGEST_REPORT:
-            self.rest, self.has_skipped = "", True
+            self.rest = ""
+            self.has_skipped = True
         reports = (value.get(KEY) for value in values if isinstance(value, dict))
         return [report for report in reports if isinstance(report, dict)]
 

@@ -33,7 +33,8 @@ class ReportFile:
     """
 
     def __init__(self, path: Path) -> None:
-        self.path, self.gaps = path, set[Gap]()
+        self.path = path
+        self.gaps = set[Gap]()
         former_mode = path.stat().st_mode if path.exists() else None
         self._file = _opened(path)
         self._begin()
@@ -45,11 +46,13 @@ class ReportFile:
         with suppress(OSError):  # File times are coarse, and a server may start at once.
             earlier_ns = os.fstat(self._file).st_mtime_ns - SECOND
             os.utime(self._file, ns=(earlier_ns, earlier_ns))
-        self._offered, self._was_claimed = os.fstat(self._file), False
+        self._offered = os.fstat(self._file)
+        self._was_claimed = False
         self._rewind()
 
     def _rewind(self) -> None:
-        self._offset, self._freed = 0, _HEAD_BYTES
+        self._offset = 0
+        self._freed = _HEAD_BYTES
         self._head = self._tail = b""
         self._parser = Parser()
 
@@ -59,7 +62,8 @@ class ReportFile:
 
     def _note_ending(self) -> None:
         """Notes whether the last server has left its output unfinished."""
-        now, is_cut = os.fstat(self._file), bool(self._parser.rest)
+        now = os.fstat(self._file)
+        is_cut = bool(self._parser.rest)
         was_opened = now.st_mtime_ns != self._offered.st_mtime_ns
         # Only the SDK for C++ sets the mode, and only its older versions have a buffer.
         is_claimed = self._was_claimed or (was_opened and now.st_mode != self._offered.st_mode)
@@ -71,7 +75,8 @@ class ReportFile:
 
     def _reopen(self) -> None:
         self._note_ending()
-        former, self._file = self._file, _opened(self.path)
+        former = self._file
+        self._file = _opened(self.path)
         os.close(former)
         self._begin()
 
@@ -114,7 +119,8 @@ class ReportFile:
         if (excess := unread - MOST_UNREAD_BYTES) > 0:
             self.gaps.add(Gap.SKIPPED)
             self._offset += excess
-            self._tail, self._parser = b"", Parser()
+            self._tail = b""
+            self._parser = Parser()
         data = os.pread(self._file, CHUNK_BYTES, self._offset)
         if self._notice_changes():  # The data may begin in the middle of a new line.
             return []

@@ -18,7 +18,8 @@ MOMENT_MS = 60
 """The length of a hop that did not wait for its nodes."""
 CAMPAIGN_MS = 2000
 UNSENT = 8
-_CHANGES, _STOPS = ("remove", "replace"), ("pause", "stop", "kill", "power")
+_CHANGES = ("remove", "replace")
+_STOPS = ("pause", "stop", "kill", "power")
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +167,8 @@ class Translation:
 
     def _hop(self, nodes: Iterable[int], **more: int) -> Data:
         """The node that has left last decides how the links are cut."""
-        connected, leaves = {*nodes}, [*self._away.values()]
+        connected = {*nodes}
+        leaves = [*self._away.values()]
         last = leaves[-1] if leaves else OldStep("leave")
         hop = _step(
             "hop",

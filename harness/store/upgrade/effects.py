@@ -74,7 +74,8 @@ def _in_turn(change: FaultRecord, changes: Sequence[FaultRecord]) -> FaultRecord
 
 def _derived(fault: FaultRecord) -> Iterator[EffectSpan]:
     """The effects that follow from a fault's name and data. Most times are left to the caller."""
-    data, figures = fault.resolved, fault.took_effect.figures
+    data = fault.resolved
+    figures = fault.took_effect.figures
     variant = data.get("how") or data.get("shape") or data.get("who")
     kinds = _BY_NAME.get(f"{fault.kind}:{variant}", _BY_NAME.get(fault.kind, ()))
     drops = _plain(data.get("drops")) if Effect.CUT in kinds else {}

@@ -200,5 +200,6 @@ def was_stored_as(
 
 def _has_words_of(new: Finding, old: Finding) -> bool:
     """Each release has kept more words of a dead server's message."""
-    words, old_words = iter(new.first.exit_message.split()), old.first.exit_message.split()
+    words = iter(new.first.exit_message.split())
+    old_words = old.first.exit_message.split()
     return bool(old_words) and all(word in words for word in old_words)

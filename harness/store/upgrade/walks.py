@@ -20,7 +20,9 @@ from harness.store.upgrade.absences import Data, OldStep, Translation
 WALK = "walk"
 _BRIDGE = "bridge"
 """This way of 0.5.0 left a follower one link. It becomes a complete cut."""
-_SLOW_SYNCS, _WAIT, _IN_SYNC = "slow-sync", "wait", "in a sync"
+_SLOW_SYNCS = "slow-sync"
+_WAIT = "wait"
+_IN_SYNC = "in a sync"
 
 
 def todays_walk(params: Data) -> Data:
