@@ -21,15 +21,8 @@ from harness.reports.screen import wrapped
 from harness.reports.words import path_words, shorten
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.shown_findings import Shown, shown_findings
-from harness.suite_results.accepted import (
-    ANY,
-    FILE,
-    Accepted,
-    AcceptedEntry,
-    entries_for,
-    is_specific,
-    with_rate,
-)
+from harness.suite_results.accepted import ANY, FILE, Accepted, AcceptedEntry, is_specific
+from harness.suite_results.new_entries import entries_for, with_rate
 
 
 @click.command("accept")

@@ -34,8 +34,9 @@ from harness.reports.words import (
     spec_command,
     started,
 )
-from harness.suite_results.accepted import entries_for, system_of
+from harness.suite_results.accepted import system_of
 from harness.suite_results.campaign import AcceptedRuns, Combination, Example, Suite, SuiteFailure
+from harness.suite_results.new_entries import entries_for
 from harness.suite_results.novelty import Novelty, Tested
 
 ENOUGH = 10

@@ -19,8 +19,9 @@ from harness.core.run import RunRecord
 from harness.debug.wanted import Wanted
 from harness.runs.triage.steps import triage
 from harness.store import load_run
-from harness.suite_results.accepted import NOTHING, Accepted, entries_for, system_of
+from harness.suite_results.accepted import NOTHING, Accepted, system_of
 from harness.suite_results.grouping import each_id_once, group
+from harness.suite_results.new_entries import entries_for
 from tests.unit.reports import golden
 
 pytestmark = pytest.mark.slow

@@ -26,7 +26,8 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.triage.steps import store_findings, triage
 from harness.store import load_run
 from harness.store.accepted import accepted_for
-from harness.suite_results.accepted import FILE, Accepted, entries_for
+from harness.suite_results.accepted import FILE, Accepted
+from harness.suite_results.new_entries import entries_for
 
 pytestmark = pytest.mark.slow
 

@@ -21,7 +21,8 @@ from harness.runs.execute import going_on, run_quietly, with_known_syncs
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.triage.steps import triage
-from harness.suite_results.accepted import NOTHING, Accepted, AcceptedEntry, entries_for
+from harness.suite_results.accepted import NOTHING, Accepted, AcceptedEntry
+from harness.suite_results.new_entries import entries_for
 from tests.programs import flawed_log
 
 pytestmark = pytest.mark.netns

@@ -33,9 +33,10 @@ from harness.series.job import summary_of
 from harness.series.suite_log import SuiteLog
 from harness.store import load_run
 from harness.store.results import Results, pack, unpack
-from harness.suite_results.accepted import Accepted, entries_for
+from harness.suite_results.accepted import Accepted
 from harness.suite_results.campaign import Combination, RunSummary
 from harness.suite_results.figures import Outage, RunFigures
+from harness.suite_results.new_entries import entries_for
 
 STEPS = "n2 does not start again.", "its log ends with “the id is empty”"
 DEAD = Anomaly(findings.DOES_NOT_START_AGAIN, STEPS[0], steps=STEPS, nodes=("n2",))

@@ -38,8 +38,9 @@ from harness.series.choice.retirement import Retirement
 from harness.series.job import SuiteJob, summary_of
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.results import Results
-from harness.suite_results.accepted import FILE, NOTHING, Accepted, AcceptedEntry, entries_for
+from harness.suite_results.accepted import FILE, NOTHING, Accepted, AcceptedEntry
 from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.new_entries import entries_for
 from harness.suite_results.turns import Turn
 from tests.support.summaries import with_test
 from tests.unit.reports import records

@@ -23,8 +23,9 @@ from harness.runs.judge.verdict import ending
 from harness.runs.triage.known_failures import known_failures
 from harness.runs.triage.steps import triage
 from harness.series.job import summary_of
-from harness.suite_results.accepted import Accepted, AcceptedEntry, entries_for
+from harness.suite_results.accepted import Accepted, AcceptedEntry
 from harness.suite_results.checklist import Checklist, counts_of
+from harness.suite_results.new_entries import entries_for
 from harness.suite_results.turns import Turn
 from tests.support.summaries import with_test
 from tests.unit.reports import records

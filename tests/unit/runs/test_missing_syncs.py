@@ -43,8 +43,9 @@ from harness.series.suite_log import SuiteLog
 from harness.store.accepted import accepted_for, add_entries
 from harness.store.results import Results
 from harness.store.shown_findings import shown_findings
-from harness.suite_results.accepted import NOTHING, Accepted, AcceptedEntry, entries_for, with_rate
+from harness.suite_results.accepted import NOTHING, Accepted, AcceptedEntry
 from harness.suite_results.campaign import Combination, RunSummary
+from harness.suite_results.new_entries import entries_for, with_rate
 from tests.unit.reports import records
 
 RENAME, REMOVAL = Undone("rename", "snap/*.db", "snap"), Undone("remove", "snap/*.old", "snap")
