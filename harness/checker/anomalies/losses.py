@@ -36,7 +36,11 @@ from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
 
 READ_BACK = 3
-"""A client that reads at least this number of keys after all writes is looking for lost data."""
+"""A client that reads all written keys after the last write is looking for lost data.
+
+This needs at least this number of keys, because with one or two, the usual examples of the weaker
+levels end in the same way. Beyond it, the number of keys changes nothing.
+"""
 
 LOAD_READS = 10
 """With this number of earlier reads, the last reads may be just the end of the load."""

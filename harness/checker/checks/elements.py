@@ -25,10 +25,11 @@ from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult
 
 MOST_UNSEEN = 0.1
-"""At most this share of the elements may be acknowledged after the last read began.
+"""At most this share of a run's elements may be acknowledged after the last read began.
 
 No read can show whether these elements are lost. So if their share is higher and no violation was
-found, the verdict is unknown.
+found, the verdict is unknown. The checks of recorded histories use no share, because operations on
+other keys would change it.
 """
 
 NAMED = 8
@@ -41,7 +42,10 @@ class GrowOnlyCheck(KeyCheck):
     adds: str
     """The function that adds an element."""
     compares_reads = True
-    """Whether all reads must fit one order of the additions. Otherwise each is judged alone."""
+    """Whether all reads must fit one order of the additions.
+
+    Otherwise each read is judged alone, and the verdict says nothing about later elements.
+    """
 
     @abstractmethod
     def own_rules(self, known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:
@@ -66,7 +70,7 @@ class GrowOnlyCheck(KeyCheck):
             unknown = f"nothing to check: {whole}, {counted(reads, 'read')}"
         elif unseen:
             words = f"{unseen:,} of {whole} {'was' if unseen == 1 else 'were'} not read again"
-            if unseen > MOST_UNSEEN * acknowledged:
+            if self.compares_reads and unseen > MOST_UNSEEN * acknowledged:
                 unknown = words
             scope = f"{scope}; {words}"
         delays: dict[int, int] = {}

@@ -3,8 +3,8 @@
 The last reads of a key are those that began after its last commit. Most levels allow them to return
 old data. So a write that all of them lack is lost only if a slow replica is no likely explanation.
 
-The write is lost if they have a later append, or if two clients read at all nodes after all
-changes, when the replicas have had time to catch up. If a slow replica can explain them, the
+After the replicas have had time to catch up, the write is lost if these reads have a later append,
+or if two clients read at all nodes after all changes. If a slow replica can explain them, the
 verdict is INCONCLUSIVE. One client's stale read passes if it is just the end of a load with stale
 reads. Keys without stale reads are no part of this load, so their number does not matter. A single
 old read of a register also passes, unless the test reads several keys at its end.
@@ -271,8 +271,8 @@ class _Ending:
             several = len(clients[old]) > 1
             is_unusual = old and (self._lists or self._has_load)
             if overtaken or several or self._read_back or is_unusual:
-                settled = everywhere and self._has_caught_up(write[0], last[-1][0])
-                yield _Gap(write, last[-1], old and (overtaken or settled))
+                settled = old and self._has_caught_up(write[0], last[-1][0])
+                yield _Gap(write, last[-1], settled and (overtaken or everywhere))
 
     def _vanished(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
         """The writes that were still there after the last commit, and then no longer."""

@@ -3,7 +3,8 @@
 The order of the elements does not matter, so the check also works for queues without an order.
 Elements are unique within a key. An unanswered dequeue may have removed one element.
 
-The promise ``at-least-once`` allows an element to come out, and to be enqueued, several times.
+The promise ``at-least-once`` allows an element to come out, and to be enqueued, several times. It
+holds only if the queue was drained, because each element that is still inside may be lost.
 """
 
 from __future__ import annotations
@@ -175,7 +176,7 @@ class QueueCheck(KeyCheck):
         elif inside:
             words = f"{counted(inside, 'element')} may be lost or still in the queue"
             scope = f"{scope}; {words}"
-            if unproven or inside > MOST_UNSEEN * acknowledged:
+            if self.may_repeat or inside > MOST_UNSEEN * acknowledged:
                 unknown = scope
         figures = {
             "acknowledged": acknowledged,

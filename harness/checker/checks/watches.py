@@ -28,7 +28,10 @@ from harness.core.util.gc_control import gc_disabled
 from harness.core.verdict import REMARK, Anomaly, CheckResult, Verdict
 
 LEAST_DELIVERED = 0.5
-"""If watches delivered a smaller share of the acknowledged writes, they prove too little."""
+"""If the watches of a run delivered a smaller share of the writes, the run tested too little.
+
+A recorded history needs only one delivered write, because other keys would change the share.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +89,11 @@ class _Check(KeyCheck):
             if notices := sum(progress_of(answer) is not None for answer in answers):
                 scope += f" and {counted(notices, 'progress notice')}"
             figures["delivered"] = delivered = sum(it.delivered for it in logs)
-            enough = delivered >= max(1, LEAST_DELIVERED * writes)
+            is_run = self._faults is not None
+            enough = delivered >= max(1, LEAST_DELIVERED * writes if is_run else 0)
             doubt = f"watches delivered only {delivered:,} of {counted(writes, 'write')}"
+            if not is_run and delivered < writes:
+                scope += f"; {doubt}"
         else:
             scope += " (latest value only)"
             enough, doubt = any(it.notified for it in listeners), "no watcher received a change"

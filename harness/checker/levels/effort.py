@@ -7,7 +7,11 @@ from math import inf
 from harness.checker.search.limits import Budget, LimitReached
 
 MOST = 30_000
-"""A limited effort covers at most this many operations."""
+"""A limited effort covers at most this many operations.
+
+It only lists and explains the other levels after a violation, and names those that it has not
+decided. The promise has no such limit, so the verdict does not depend on this number.
+"""
 
 SPARE_STEPS, STEPS_PER_OPERATION = 10_000, 3
 """It may make the spare steps once, and some more for each operation that it has to order."""

@@ -109,6 +109,14 @@ def test_the_final_reads_of_recorded_histories(level, model, steps, verdict):
     assert judged(level, steps, model).verdict is verdict
 
 
+@pytest.mark.parametrize("keys", [3, 4, 100])
+def test_the_number_of_keys_that_are_read_back_does_not_matter(level, keys):
+    writes = [change("write", 1, key) for key in range(keys)]
+    reads = [read(1, 1 if key else None, key) for key in range(keys)]
+    assert judged(level, writes + reads).verdict is Verdict.INVALID
+    assert judged(level, writes + reads[:-1]).verdict is Verdict.VALID
+
+
 def test_a_history_may_end_while_nodes_are_as_far_behind_as_before(level):
     before = [change("write", 1), *[read(1, None)] * 3, read(1, 1), change("write", 2)]
     assert judged(level, [*before, read(1, 1), read(2, 1)]).verdict is Verdict.UNKNOWN

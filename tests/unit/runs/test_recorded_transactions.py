@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
 
 import pytest
@@ -141,7 +142,8 @@ def test_two_clients_of_one_node_prove_no_loss(ending):
 
 
 @pytest.mark.parametrize(
-    "lines", ["x+1; x:[]; x:[]", "x=1; x=2; x:1; x:1", "x+1; 1@x:[1]; 1@x:[]; x:[]"]
+    "lines",
+    ["x+1; x:[]; x:[]", "x=1; x=2; x:1; x:1", "x+1; 1@x:[1]; 1@x:[]; x:[]", "x+1; x+2; x:[2]"],
 )
 @pytest.mark.parametrize(("apart_ns", "code"), [(10**6, 4), (10**9, 1)])
 def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(ending, lines, apart_ns, code):
@@ -150,6 +152,30 @@ def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(ending, lines, a
         for at, it in enumerate(events(lines))
     )
     assert ending(timed, SI).exit_code == code
+
+
+def from_a_slow_replica(rng, count):
+    """Appends, and reads that lack the appends of up to 20 earlier lines."""
+    appends = []
+    for at in range(count):
+        key = rng.choice("xyz")
+        if rng.random() < 0.5:
+            appends.append((key, at))
+            yield f"{key}+{at}"
+        else:
+            until = at - rng.choice([0, rng.randrange(20)])
+            seen = ",".join(str(value) for own, value in appends if own == key and value < until)
+            yield f"{key}:[{seen}]"
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_slow_replica_is_no_violation_and_later_reads_settle_it(ending, seed):
+    lines = [*from_a_slow_replica(random.Random(seed), 10 + 5 * seed)]
+    whole = [f"{key}:[{','.join(it[2:] for it in lines if it[:2] == key + '+')}]" for key in "xyz"]
+    for more, codes in (([], (0, 4)), (whole, (0,))):
+        some = enumerate(events("; ".join(lines + more)))
+        timed = (it | {"time": 1_700_000_000 * 10**9 + at * 10**6} for at, it in some)
+        assert ending(timed, SERIAL).exit_code in codes
 
 
 def test_strong_snapshot_isolation_allows_a_concurrent_write_skew(ending):
