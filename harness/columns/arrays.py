@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import count as counter
 from itertools import pairwise
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
@@ -73,10 +73,34 @@ def spread(sizes: Numbers) -> tuple[Numbers, Numbers]:
     return owners, np.arange(len(owners)) - (np.cumsum(sizes) - sizes)[owners]
 
 
+def ranges(starts: Numbers, sizes: Numbers) -> Numbers:
+    """The numbers in some ranges. For starts 5 and 9 and sizes 2 and 1: 5, 6, 9."""
+    found = np.repeat(starts - offsets(sizes)[:-1], sizes)
+    found += np.arange(len(found))
+    return found
+
+
 def ranked(items: Numbers) -> tuple[Numbers, int]:
     """Numbers the different items from 0, in ascending order. Also returns how many there are."""
     distinct, ranks = distinct_of(items)
     return ranks, len(distinct)
+
+
+def are_distinct(items: Numbers) -> bool:
+    """Whether no item is repeated. This is fastest if they are in order."""
+    return bool(np.diff(np.sort(items, kind="stable")).all())
+
+
+def mapped(items: Numbers, change: Callable[[Numbers], Numbers]) -> Numbers:
+    """Changes all items. The function gets only the different ones, in ascending order."""
+    if len(items) and items.min() >= 0 and (high := int(items.max())) < len(items):
+        table = np.zeros(high + 1, np.int64)
+        table[items] = True
+        distinct = np.flatnonzero(table)
+        table[distinct] = change(distinct)
+        return table.take(items)
+    distinct, ranks = distinct_of(items)
+    return change(distinct).take(ranks)
 
 
 def distinct_of(items: Numbers) -> tuple[Numbers, Numbers]:

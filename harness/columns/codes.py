@@ -95,14 +95,6 @@ class Codes:
         known = {value: self.code(value) for value in dict.fromkeys(values)}
         return numbers(map(known.__getitem__, values), len(values))
 
-    def encode_integers(self, integers: Numbers) -> Numbers:
-        """Like :meth:`encode`, for an array of whole numbers of any size."""
-        found = of_integers(integers)
-        large = np.flatnonzero((integers >= LIMIT) | (integers <= -LIMIT))
-        if len(large):
-            found[large] = numbers(map(self.code, integers[large].tolist()))
-        return found
-
     def encode_texts(self, texts: Sequence[str]) -> Numbers:
         """Like :meth:`encode`, but faster for texts."""
         with suppress(KeyError):

@@ -176,9 +176,12 @@ def _require_room(path: Path, module: str | None) -> None:
             raise MemoryError
         return
     left = room()
+    blanks = 0
     with _unpacked(path, module, path) as unpacked:
-        # The reader has a better message for a file that is filled with blanks or zeros.
-        while (piece := unpacked.read(_PIECE)).lstrip(b" \t\r\n\0"):
+        # The reader has a better message for blanks or zeros beyond the limit of a record.
+        while blanks <= LONGEST_RECORD and (piece := unpacked.read(_PIECE)):
+            is_blank = piece.isspace() or piece == bytes(len(piece))
+            blanks = blanks + len(piece) if is_blank else 0
             if (left := left - len(piece)) < 0:
                 raise MemoryError
 

@@ -9,7 +9,15 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from harness.columns.arrays import Flags, Numbers, grouped, order_of_groups, place_in, ranked
+from harness.columns.arrays import (
+    Flags,
+    Numbers,
+    are_distinct,
+    grouped,
+    order_of_groups,
+    place_in,
+    ranked,
+)
 from harness.columns.codes import NIL, as_integers, is_integer, of_integers
 from harness.columns.lazy import np
 from harness.core.operations import BUILT_IN
@@ -270,7 +278,7 @@ class Layout:
         if self.is_own:
             return np.where(is_index, as_integers(given), places)
         is_merged = len(self.fields.records.paths) > 1
-        if not is_merged and is_index[rows].all() and ranked(given[rows])[1] == len(rows):
+        if not is_merged and is_index[rows].all() and are_distinct(given[rows]):
             self.is_numbered = True
             return as_integers(given)
         if is_index[rows].any() and not is_merged:

@@ -12,7 +12,6 @@ from harness.histories.source import Source, Text
 
 OPENING = b"[{("
 CLOSING = b"]})"
-_IS_BRACKET = bytes(byte in OPENING + CLOSING for byte in range(256))
 _STEP = bytes(1 if byte in OPENING else 255 if byte in CLOSING else 0 for byte in range(256))
 
 
@@ -27,7 +26,10 @@ class Batch(NamedTuple):
 def brackets(content: bytes) -> tuple[Numbers, Numbers]:
     """The offset of each bracket outside of quotes, and the depth after it."""
     view = np.frombuffer(content, np.uint8)
-    marks = np.flatnonzero(np.frombuffer(content.translate(_IS_BRACKET), np.bool_))
+    is_bracket = np.zeros(len(view), np.bool_)
+    for bracket in filter(content.__contains__, OPENING + CLOSING):
+        is_bracket |= view == bracket
+    marks = np.flatnonzero(is_bracket)
     if len(marks) and b'"' in content:
         quotes = np.add.reduceat((view == ord('"')).view(np.uint8), np.append(0, marks), dtype="u1")
         marks = marks[quotes[:-1].cumsum(dtype=np.uint8) & 1 == 0]

@@ -8,12 +8,12 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from io import StringIO
-from itertools import chain, islice, product, repeat
+from itertools import chain, compress, islice, product, repeat
 from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.columns.arrays import Numbers, numbers, offsets
+from harness.columns.arrays import Numbers, numbered, numbers, offsets
 from harness.columns.lazy import np
 from harness.core.errors import FormatError
 from harness.core.util.depth import TOO_DEEP, not_too_deep
@@ -39,7 +39,7 @@ _ROUNDED = re.compile(r"-?\d(?:[.,]\d{1,5})?E\+\d\d")
 """How spreadsheets show numbers with 12 or more digits. They save what they show."""
 _HEX = re.compile(r"\d+e\d{3,}")
 """Matches hexadecimal ids that look like huge numbers."""
-_ONLY_NUMBERS = re.compile(r"[-.\d\n]*", re.ASCII)
+_OF_NUMBERS = b"-.0123456789"
 _WORDS: dict[str, bool | None] = {
     **dict.fromkeys(("", "nil", "null", "None", "NULL", "NaN", "nan")),
     **dict.fromkeys(("true", "True", "TRUE"), True),
@@ -130,12 +130,14 @@ class _Table:
 
     def _add(self, rows: list[list[str]], lines: Numbers) -> None:
         names = self._header.names
+        is_filled = bytes(map(any, rows))
+        rows, lines = [*compress(rows, is_filled)], lines[np.frombuffer(is_filled, np.bool_)]
         for place in np.flatnonzero(numbers(map(len, rows)) != len(names)).tolist():
             rows[place] = self._fitted(rows[place], lines[place])
         cells = [*chain.from_iterable(rows)]
         is_kept = self._with_data(rows, cells)
         if not is_kept.all():
-            cells = [*chain.from_iterable(map(rows.__getitem__, np.flatnonzero(is_kept).tolist()))]
+            cells = [*chain.from_iterable(compress(rows, is_kept.tolist()))]
             lines = lines[is_kept]
         columns = {}
         for place, name in enumerate(names):
@@ -184,14 +186,14 @@ class _CellError(Exception):
 
 
 def _encoded(tree: Tree, cells: list[str], convert: Callable[[str], Any]) -> Numbers:
-    joined = "\n".join(cells)
-    if convert is _value and _ONLY_NUMBERS.fullmatch(joined) and joined.count("\n") < len(cells):
+    listed = ",".join(cells).encode()
+    if convert is _value and len(listed.translate(None, _OF_NUMBERS)) == len(cells) - 1:
         with suppress(msgspec.DecodeError):  # One call gives the same values as `_value` does.
-            listed = ",".join([cell or "null" for cell in cells] if "" in cells else cells)
-            return tree.encode(msgspec.json.decode(f"[{listed}]"))
-    distinct = dict.fromkeys(cells)
-    known = dict(zip(distinct, tree.encode([*map(convert, distinct)]).tolist(), strict=True))
-    return numbers(map(known.__getitem__, cells), len(cells))
+            # Matches do not overlap, so the first pass fills only every other empty cell.
+            listed = (b",%s," % listed).replace(b",,", b",null,").replace(b",,", b",null,")
+            return tree.encode(msgspec.json.decode(b"[%s]" % listed[1:-1]))
+    distinct, ranks = numbered(cells)
+    return tree.encode([*map(convert, distinct)]).take(ranks)
 
 
 def _value(given: str) -> Any:

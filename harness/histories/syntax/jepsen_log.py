@@ -16,7 +16,6 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from io import StringIO
 from typing import NamedTuple
 
 from harness.columns.arrays import Numbers, numbered, numbers, offsets
@@ -65,6 +64,7 @@ _TOKEN = re.compile(r'#?[\[({]|[\])}]|"(?:[^"\\]|\\.)*+"|"|\\.|[^\s,\[\](){}"\\]
 _SIMPLE = re.compile(r'[^\s"#\\;,\[\](){}]++|\[[^\t"\\;\[\]]*+\]')
 """Matches the rest of most lines, which is one value without an error."""
 _ZEROS = bytes.maketrans(b"123456789", b"000000000")
+_BLANK_LINES = re.compile(rb"\n\s*(?=\n)")
 _OPENING = frozenset({"[", "(", "{", "#{", "#("})
 _CLOSING = frozenset({"]", ")", "}"})
 _FILLED = re.compile(r"^[^\n]*\S", re.MULTILINE)
@@ -82,7 +82,7 @@ def read_jepsen_log(source: Source, records: Records) -> None:
     start, log = source.text, _Log(records, source.text.path)
     held = ""
     for text in source.lines():
-        held += _COLOURS.sub("", StringIO(text.decoded(), newline=None).read())
+        held += _COLOURS.sub("", text.decoded().replace("\r\n", "\n").replace("\r", "\n"))
         # The last record may continue in the next piece.
         held = held[log.add(held, _last_record(held)) :]
         if is_too_long(held):
@@ -97,7 +97,8 @@ def read_jepsen_log(source: Source, records: Records) -> None:
 
 def _last_record(content: str) -> int:
     """The offset of the last line that begins a record. Without one, no line has to wait."""
-    at = end = content.rfind("\n") + 1
+    end = content.rfind("\n") + 1
+    at = min(end, len(content.rstrip()) + 1)
     while at > 0:
         at = content.rfind("\n", 0, at - 1) + 1
         if _RECORD.match(content, at):
@@ -106,19 +107,32 @@ def _last_record(content: str) -> int:
 
 
 class _Shape(NamedTuple):
-    """Where the parts of a line begin. An offset is -1 if the line has no such part."""
+    """A line with the blank ones after it. An offset is -1 if the line has no such part."""
 
     size: int
+    lines: int
     process: int = -1
     value: int = -1
     is_simple: bool = False
 
 
 def _shape_of(line: str) -> _Shape:
+    lines = 1 + line.count("\r")
     if not (found := _RECORD.match(line)):
-        return _Shape(len(line))
+        return _Shape(len(line), lines)
     is_simple = _SIMPLE.fullmatch(line, found.end()) is not None
-    return _Shape(len(line), found.start("process"), found.end(), is_simple)
+    return _Shape(len(line), lines, found.start("process"), found.end(), is_simple)
+
+
+def _shapes_of(content: str) -> tuple[list[_Shape], Numbers]:
+    """The different shapes, and that of each line. Digits make no difference.
+
+    Blank lines join the line before them, so that millions of them need no memory.
+    """
+    plain = content.encode().translate(_ZEROS)
+    plain = _BLANK_LINES.sub(lambda found: found[0].replace(b"\n", b"\r"), plain)
+    lines, ranks = numbered(plain.split(b"\n"))
+    return [_shape_of(line.decode()) for line in lines], ranks
 
 
 class _Log:
@@ -141,9 +155,9 @@ class _Log:
         if self.is_plain is None and (first := OPERATION.search(content)):
             self.is_plain = first["head"] is None
         self._content = content = content[:stop]
-        # Lines that differ only in their digits have the same shape.
-        lines, ranks = numbered(content.encode().translate(_ZEROS).decode().split("\n"))
-        sizes, process, value, is_simple = np.array([*map(_shape_of, lines)], np.int64).T
+        shapes, ranks = _shapes_of(content)
+        sizes, lines, process, value, is_simple = np.array(shapes, np.int64).T
+        line_numbers = self._line + offsets(lines.take(ranks))
         line_starts = offsets((sizes + 1).take(ranks))
         rows = np.flatnonzero((value >= 0).take(ranks))
         process, value, is_simple = (part[ranks[rows]] for part in (process, value, is_simple))
@@ -176,10 +190,10 @@ class _Log:
             columns["value"] = self._values(values, places)
             codes = self._errors([*errors.values()])
             columns["error"] = column_of(len(rows), numbers(errors), codes)[events]
-            self._records.add(self._path, columns, self._line + rows[events], np.ones_like(events))
-        left_out = self._line + np.searchsorted(line_starts[1:], strays, "right")
+            self._records.add(self._path, columns, line_numbers[rows[events]], np.ones_like(events))
+        left_out = line_numbers[np.searchsorted(line_starts[1:], strays, "right")]
         self._records.left_out += left_out.tolist()
-        self._line += len(ranks) - 1
+        self._line = int(line_numbers[-1]) - 1
         return stop
 
     def _parts(self, starts: Sequence[int], ends: Sequence[int]) -> list[str]:

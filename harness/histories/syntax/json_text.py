@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import lru_cache, reduce
 from itertools import chain, islice, repeat
+from operator import iadd
 from typing import Any, TypeAlias
 
 import msgspec
 
-from harness.columns.arrays import spread
+from harness.columns.arrays import ranges
 from harness.columns.lazy import np
 from harness.core.errors import FormatError
 from harness.histories.source import Source, Text
@@ -70,35 +72,61 @@ def read_objects(
 def _add_objects(
     source: Source, records: Records, convert: Callable[[Object], Object] | None
 ) -> None:
+    known: tuple[str, ...] = ()
     for batch in batches(source, _hidden):
-        objects = _objects(batch)
-        if convert is not None:
-            objects = [*map(convert, objects)]
-        names = dict.fromkeys(chain.from_iterable(objects))
-        if len(names) > MOST_FIELDS:
-            raise batch.text.error(int(batch.starts[0]), TOO_MANY_FIELDS)
-        encode = records.tree.encode
-        columns = {name: encode([*map(dict.get, objects, repeat(name))]) for name in names}
+        content = _only_objects(batch)
+        fields = None if convert else _known_fields(content, known)
+        if fields is None:
+            objects = _decoded(batch.text, content)
+            if convert is not None:
+                objects = [*map(convert, objects)]
+            known = tuple(dict.fromkeys(chain(known, *objects)))
+            if len(known) > MOST_FIELDS:
+                raise batch.text.error(int(batch.starts[0]), TOO_MANY_FIELDS)
+            fields = ([*map(dict.get, objects, repeat(name))] for name in known)
+        columns = dict(zip(known, map(records.tree.encode, fields), strict=True))
         records.add_at(batch.text, batch.starts, columns)
+
+
+def _known_fields(content: bytearray, names: tuple[str, ...]) -> Iterator[list[Any]] | None:
+    """The values of each name. None if an object has another name, or is no strict JSON.
+
+    msgspec needs half the time if it knows the names, because it then makes no dictionaries.
+    """
+    try:
+        rows = _decoder_of(names).decode_lines(content)
+    except ValueError:
+        return None
+    values = reduce(iadd, map(msgspec.structs.astuple, rows), list[Any]())
+    return (values[place :: len(names)] for place in range(len(names)))
+
+
+@lru_cache(maxsize=1)
+def _decoder_of(names: tuple[str, ...]) -> msgspec.json.Decoder[Any]:
+    renamed = {f"field_{place}": name for place, name in enumerate(names)}
+    fields = [(field, Any, None) for field in renamed]
+    row = msgspec.defstruct("Row", fields, rename=renamed, forbid_unknown_fields=True, gc=False)
+    return msgspec.json.Decoder(row)
 
 
 def _hidden(content: bytes) -> bytes:
     return content.replace(b"\\\\", b"__").replace(b'\\"', b"__") if b"\\" in content else content
 
 
-def _objects(batch: Batch) -> list[Object]:
+def _only_objects(batch: Batch) -> bytearray:
+    """The text with blanks in place of the commas between its objects."""
     text, starts, ends = batch
     content = bytearray(text.content)
     view = np.frombuffer(content, np.uint8)
     after = np.append(0, ends[:-1])
-    owners, places = spread(starts - after)
-    between = after[owners] + places
-    others = between[~np.isin(view[between], [*_BETWEEN])]
-    if len(wrong := np.append(others[:1], starts[view[starts] != ord("{")][:1])):
+    between = ranges(after, starts - after)
+    others = view.take(between).tobytes().lstrip(_BETWEEN)
+    stray = between[len(between) - len(others) :][:1]
+    if len(wrong := np.append(stray, starts[view[starts] != ord("{")][:1])):
         at = int(wrong.min())
         raise text.error(at, f"expected an event, found {_shown(text.content[at:])}")
     view[between] = ord(" ")
-    return _decoded(text, content)
+    return content
 
 
 def _decoded(text: Text, content: bytes | bytearray) -> list[Any]:

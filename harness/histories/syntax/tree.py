@@ -7,11 +7,13 @@ is a *node*, whose code has the tag that no scalar has. So equal nodes have diff
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import reduce
-from itertools import chain
+from itertools import chain, count
 from operator import iadd
+from types import NoneType
 from typing import Any
 
 import msgspec
@@ -24,9 +26,11 @@ from harness.columns.arrays import (
     first_of_each,
     grouped,
     inverse,
+    mapped,
     members,
     numbers,
     offsets,
+    ranges,
     sorted_places,
     spread,
 )
@@ -114,7 +118,7 @@ class Tree:
             held = self.encode([*chain.from_iterable(map(dict.values, values))])
             sizes = 2 * numbers(map(len, values), len(values))
             return self.add(MAP, sizes, np.stack((names, held), axis=1).ravel())
-        return self.codes.encode(values)
+        return np.full(len(values), NIL) if kind is NoneType else self.codes.encode(values)
 
     def _encode_integers(self, values: Sequence[int]) -> Numbers:
         try:
@@ -154,9 +158,7 @@ class Tree:
         """The number of items in each value, and all these items."""
         nodes = _nodes(codes)
         sizes = self._size[nodes]
-        places = np.repeat(self._first[nodes] - offsets(sizes)[:-1], sizes)
-        places += np.arange(len(places))
-        return sizes, self._items[places]
+        return sizes, self._items[ranges(self._first[nodes], sizes)]
 
     def fields(self, codes: Numbers) -> Iterator[tuple[str, Numbers, Numbers]]:
         """Takes the maps among some values apart (see :meth:`by_name`)."""
@@ -168,10 +170,8 @@ class Tree:
         self, owners: Numbers, names: Numbers, values: Numbers
     ) -> Iterator[tuple[str, Numbers, Numbers]]:
         """Each name without the colon of a keyword, with its owners and its values."""
-        distinct, ranks = distinct_of(self.frozen(names))
-        known: dict[str, int] = {}
-        plain = (_as_name(name).removeprefix(":") for name in self.codes.decode(distinct))
-        ranks = numbers(known.setdefault(name, len(known)) for name in plain)[ranks]
+        known: dict[str, int] = defaultdict(count().__next__)
+        ranks = self.each(names, lambda name: known[_as_name(name).removeprefix(":")])
         for name, own in zip(known, members(ranks, len(known)), strict=True):
             yield name, owners.take(own), values.take(own)
 
@@ -212,10 +212,10 @@ class Tree:
             return [*map(freeze, self.bits(codes).view(np.float64).tolist())]
         sizes, items = self.items(codes)
         if kind == LIST and (sizes == 2).all():  # Polls repeat the pairs of other polls.
-            groups, count = grouped(items[::2], items[1::2])
-            firsts = 2 * first_of_each(groups, count)
+            groups, different = grouped(items[::2], items[1::2])
+            firsts = 2 * first_of_each(groups, different)
             pairs = zip(self.values(items[firsts]), self.values(items[firsts + 1]), strict=True)
-            return np.fromiter(pairs, object, count)[groups].tolist()  # type: ignore[no-any-return]
+            return np.fromiter(pairs, object)[groups].tolist()  # type: ignore[no-any-return]
         flat: Iterable[Any]
         if kind == MAP:
             sizes, names = sizes // 2, self.changed(items[::2], _as_name)
@@ -248,8 +248,8 @@ class Tree:
 
     def each(self, codes: Numbers, number: Callable[[Any], int]) -> Numbers:
         """A number for each value. The function is called once for each different value."""
-        distinct, ranks = distinct_of(self.frozen(codes))
-        return numbers(map(number, self.codes.decode(distinct)), len(distinct)).take(ranks)
+        decode = self.codes.decode
+        return mapped(self.frozen(codes), lambda some: numbers(map(number, decode(some))))
 
     def where(self, codes: Numbers, wanted: Callable[[Any], object]) -> Flags:
         """Which values are ``wanted``."""
@@ -273,9 +273,9 @@ def first_given(*columns: Numbers) -> Numbers:
     return found
 
 
-def column_of(count: int, rows: Numbers, values: Numbers) -> Numbers:
+def column_of(length: int, rows: Numbers, values: Numbers) -> Numbers:
     """A column that is nil except in some rows."""
-    found = np.full(count, NIL)
+    found = np.full(length, NIL)
     found[rows] = values
     return found
 

@@ -69,6 +69,30 @@ def test_a_text_that_is_longer_than_the_memory_is_not_read(save, tmp_path):
         read_files([path], "auto", NO_MEANINGS, memory=2 << 20)
 
 
+def test_blank_lines_between_events_count_towards_the_length(tmp_path):
+    part = gzip.compress(EVENT.encode() + b"\n" * (2 << 20))
+    (path := tmp_path / "history").write_bytes(part * 100)
+    with pytest.raises(UsageError, match=r"more than 150 MB\. Raise --memory"):
+        read_files([path], "auto", NO_MEANINGS, memory=150 << 20)
+
+
+@pytest.mark.parametrize(
+    ("head", "damaged"),
+    [
+        (EVENT, EVENT),
+        ("0 :invoke :write 1\n", "0 :invoke :write 1\n"),
+        ("process,type,f,value\n0,invoke,write,1\n", "0,invoke,write,1\n"),
+    ],
+    ids=["json", "log", "csv"],
+)
+@pytest.mark.parametrize("blank", ["\n", " \n", "\r\n"])
+def test_blank_lines_keep_the_numbers_of_later_lines(head, damaged, blank, tmp_path):
+    (path := tmp_path / "history").write_text(head + blank * 100_000 + damaged, newline="")
+    line = head.count("\n") + 100_001
+    with pytest.raises(UsageError, match=f"history:{line}:1: process 0 calls again"):
+        read_history(path)
+
+
 @pytest.mark.parametrize("syntax", ["json", "edn", "csv"])
 def test_the_number_of_fields_has_a_limit(syntax, tmp_path):
     event = {"process": 0, "type": "invoke", "f": "read"} | {f"c{n}": 1 for n in range(1000)}
