@@ -15,8 +15,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
+from itertools import pairwise
 
 from harness.checker.search.antichain import search
+from harness.checker.search.counter_try import try_counter
 from harness.checker.search.effects import NEVER, NONE, Effects
 from harness.checker.search.limits import Budget, LimitReached, in_turns
 from harness.checker.search.monitors.registers import registers
@@ -86,6 +88,8 @@ def solve(effects: Effects, budget: Budget, engine: Engine, *, stops: bool = Fal
         found = Solved(places[:0], suspects, {})
     elif are_registers:
         found = _search_pieces(some, suspects, budget, stops=stops)
+    elif is_fast and effects.rises:
+        found = _search_counters(some, suspects, budget, stops=stops)
     else:
         found = _search(some, suspects, budget, stops=stops)
     for owner in found.limits.keys() & suspects.keys():  # It is not known to be the first one.
@@ -111,6 +115,29 @@ def _search_pieces(
     found = _search(pieces.hard, hard, budget, stops=stops)
     culprits = {owner: int(places[it]) for owner, it in found.culprits.items()}
     return Solved(pieces.completed(found.order), culprits, found.limits)
+
+
+def _search_counters(
+    effects: Effects, suspects: Mapping[int, int], budget: Budget, *, stops: bool
+) -> Solved:
+    """Like :func:`_search`, for rising counters. It searches only where a first try fails."""
+    bounds = effects.owner.searchsorted(np.arange(len(effects.initial) + 1)).tolist()
+    tries = {
+        owner: partial(try_counter, effects[first:last])
+        for owner, (first, last) in enumerate(pairwise(bounds))
+        if last - first > TINY and owner not in suspects
+    }
+    is_open = np.ones(len(effects), np.bool_)
+    orders = []
+    for owner, order in in_turns(tries, np.diff(bounds).tolist(), budget):
+        if isinstance(order, np.ndarray):
+            orders.append(bounds[owner] + order)
+            is_open[bounds[owner] : bounds[owner + 1]] = False
+    places = np.flatnonzero(is_open)
+    hard = {owner: int(places.searchsorted(place)) for owner, place in suspects.items()}
+    found = _search(effects[places], hard, budget, stops=stops)
+    culprits = {owner: int(places[place]) for owner, place in found.culprits.items()}
+    return Solved(np.concatenate([places[found.order], *orders]), culprits, found.limits)
 
 
 def _search(
