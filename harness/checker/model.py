@@ -250,7 +250,7 @@ def built_in(model: Model, family: str) -> Model:
     """Declares that the checker may use what it knows about a family, instead of asking the model.
 
     The families are ``register``, ``kv``, ``list``, ``set``, ``counter``, ``mutex``,
-    ``owned-mutex``, ``fifo-queue`` and ``unordered-queue``.
+    ``owned-mutex``, ``fenced-lock``, ``fifo-queue`` and ``unordered-queue``.
     """
     object.__setattr__(model, "_builtin", family)
     return model

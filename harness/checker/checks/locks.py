@@ -95,9 +95,10 @@ def holds(operations: Sequence[Operation]) -> list[Hold]:
             received = f"event {it.index} received the token {show(it.result)}"
             raise Uncheckable(f"{received}, which is not a whole number")
     releases: dict[Value, list[Operation]] = {}
-    for it in sorted(operations, key=lambda it: it.start):
+    called = of_form(operations, lambda it: it.call.f == "release")
+    for it in sorted(called, key=lambda it: it.start):
         # A release that failed with another error says nothing about the lock.
-        if it.call.f == "release" and (it.outcome is not Outcome.FAIL or it.error == MISMATCH):
+        if it.outcome is not Outcome.FAIL or it.error == MISMATCH:
             releases.setdefault(it.call.value, []).append(it)
     found = (Hold(it, releases.get(it.result, ())) for it in granted)
     return sorted(found, key=lambda hold: hold.since)

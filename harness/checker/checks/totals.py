@@ -7,9 +7,10 @@ totals are compared.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
+from typing import cast
 
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
@@ -109,8 +110,11 @@ def _balances(read: Operation) -> Mapping[Value, Value]:
 
 
 def _total(read: Operation, balances: Mapping[Value, Value]) -> Decimal:
+    # Python adds whole numbers exactly, and much faster.
+    amounts = cast("Collection[int]", balances.values())
+    parts = [sum(amounts)] if {*map(type, amounts)} == {int} else amounts
     try:
-        total = sum((Decimal(str(it or 0)) for it in balances.values()), Decimal())
+        total = sum((Decimal(str(it or 0)) for it in parts), Decimal())
         if total.is_finite():
             return round(total, _DIGITS).normalize()
     except InvalidOperation:

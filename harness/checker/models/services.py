@@ -13,7 +13,9 @@ from harness.checker.model import (
     State,
     Traffic,
     action_of,
+    built_in,
 )
+from harness.checker.search.monitors.locks import fenced
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value, show
 
@@ -40,7 +42,7 @@ def fenced_lock(name: str) -> Model:
     ``acquire`` returns a token that is higher than all earlier ones. The holder passes it to
     ``release``. A release without a token is one of the holder.
     """
-    return Model(
+    model = Model(
         name=name,
         init=LockState(),
         step=_lock_step,
@@ -49,7 +51,9 @@ def fenced_lock(name: str) -> Model:
         shape=_lock_shape,
         describe=_describe_lock,
         traffic=_lock_traffic,
+        monitor=fenced,
     )
+    return built_in(model, "fenced-lock")
 
 
 def _lock_action(operation: Operation) -> Action | None:

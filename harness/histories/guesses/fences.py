@@ -44,9 +44,11 @@ def locks(reading: Reading) -> Iterator[Assumption]:
 def tokens(reading: Reading) -> Iterator[Assumption]:
     """Decides whether the results of acquires are fencing tokens."""
     plain = samples(operations := reading.history.operations)
-    if any(it.result is not None for it in plain):
+    if any(not isinstance(it.result, int | None) for it in plain):
         plain = [replace(it, result=_token(it.result)) for it in operations]
         reading.change(operations=plain)
+    elif any(it.result is not None for it in plain):
+        plain = [*operations]
     acquires = [it for it in plain if it.call.f == "acquire" and it.outcome is Outcome.OK]
     results = {it.result for it in acquires} - {None}
     if not results:
