@@ -98,6 +98,30 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = Fa
         UsageError: a name is unknown, or the aim is not well formed.
     """
     traits = NemesisTraits.of(nemesis)
+    sides = _named_sides(aim, nemesis, spec)
+    if of_clients and sides[1:]:
+        raise UsageError(f"@{aim}: The clients are one side of the link. Name only the other side.")
+    if traits.sees_all_services or not (sides or spec.services):
+        return sides
+    if not sides:
+        sides = (_default_side(nemesis, spec),)
+    if of_clients:
+        return sides
+    is_part = "+" in aim and len(sides[0]) < len(spec.node_names)
+    is_one_side = len(sides) == 1 and (len(sides[0]) == 1 or is_part)
+    return cutting_off(sides[0], spec) if is_one_side and traits.link_variants else sides
+
+
+def _default_side(nemesis: Nemesis, spec: RunSpec) -> tuple[str, ...]:
+    """The nodes that a fault without an aim hits. Disk faults spare the trusted services."""
+    services = [service for service in spec.services if service.is_default]
+    if nemesis.capability in NEEDS_DISKS:
+        services = [service for service in services if not service.trusted] or services
+    return tuple(node for service in services for node in service.nodes)
+
+
+def _named_sides(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:
+    """The nodes of each side that an aim names. Raises UsageError if it is not well formed."""
     known = {
         service.name: service.nodes for service in spec.services if not means_node(service, aim)
     }
@@ -106,13 +130,13 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = Fa
         if name not in known:
             if (port := name.partition(":")[2]).isdigit():
                 raise UsageError(f"@{aim}: A port is a value, as in partition:port={port}.")
-            if name and name == traits.client_variant:
+            if name and name == NemesisTraits.of(nemesis).client_variant:
                 example = f"{nemesis.name}:{name}@{spec.node_names[0]}"
                 raise UsageError(f"@{aim}: The clients are a variant, as in {example}.")
             raise unknown("service or node", name, known)
+    written_sides = aim.split("/") if aim else []
     sides = tuple(
-        tuple(node for name in side.split("+") for node in known[name])
-        for side in (aim.split("/") if aim else ())
+        tuple(node for name in side.split("+") for node in known[name]) for side in written_sides
     )
     for name, node in permutations(dict.fromkeys(names_in(aim)), 2):
         if node in known[name]:
@@ -122,20 +146,7 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = Fa
             )
     if len(sides) > 2 or len({*chain(*sides)}) < sum(map(len, sides)):
         raise UsageError(f"@{aim} is no link. Name two different services or nodes.")
-    if of_clients and sides[1:]:
-        raise UsageError(f"@{aim}: The clients are one side of the link. Name only the other side.")
-    if traits.sees_all_services or not (sides or spec.services):
-        return sides
-    if not sides:
-        default = [service for service in spec.services if service.is_default]
-        if nemesis.capability in NEEDS_DISKS:
-            default = [service for service in default if not service.trusted] or default
-        sides = (tuple(node for service in default for node in service.nodes),)
-    if of_clients:
-        return sides
-    is_part = "+" in aim and len(sides[0]) < len(spec.node_names)
-    is_one_side = len(sides) == 1 and (len(sides[0]) == 1 or is_part)
-    return cutting_off(sides[0], spec) if is_one_side and traits.link_variants else sides
+    return sides
 
 
 def cutting_off(nodes: tuple[str, ...], spec: RunSpec) -> Sides:

@@ -31,7 +31,7 @@ from itertools import count
 from math import isfinite
 from pathlib import Path
 from random import Random
-from typing import Any, TypeVar, cast, overload
+from typing import Any, NamedTuple, TypeVar, cast, overload
 from uuid import UUID
 
 from harness.core.errors import UsageError
@@ -63,6 +63,16 @@ Invariants = Invariant | Sequence[Invariant]
 M = TypeVar("M", bound=Callable[..., Any])
 
 
+class _Declaration(NamedTuple):
+    """What a decorator says about a method. See :class:`Method`."""
+
+    changes: bool
+    arguments: Mapping[str, Any] = {}
+    invariants: tuple[Invariant, ...] = ()
+    retry: bool = False
+    is_rule: bool = False
+
+
 @dataclass(frozen=True, slots=True)
 class Mark:
     """The decorator :data:`operation` or :data:`query`."""
@@ -84,7 +94,7 @@ class Mark:
             drawn = dict(arguments)
             # Anything else gives the values of a parameter with this name.
             retry = isinstance(drawn.get("retry"), bool) and drawn.pop("retry")
-            setattr(method, _MARK, (self.changes, drawn, invariants, retry))
+            setattr(method, _MARK, _Declaration(self.changes, drawn, invariants, retry))
             return method
 
         return mark if method is None else mark(method)
@@ -108,7 +118,7 @@ def eventually(rule: M) -> M:
 
     It is called for each key. ``calls`` has the calls that clients made with that key.
     """
-    setattr(query(rule), _MARK, (False, {}, (), False, True))
+    setattr(query(rule), _MARK, _Declaration(changes=False, is_rule=True))
     return rule
 
 
@@ -165,9 +175,12 @@ class Application:
         self.operations = [it for it in drawn if it.changes]
         self.queries = [it for it in drawn if not (it.changes or it.is_rule)]
         self.rules = [method for method in drawn if method.is_rule]
-        has_invariants = any(it.invariants for it in self.methods.values())
-        self.checks = (INVARIANTS,) * has_invariants + (MODEL,) * (self.model is not None)
-        self.checks += (EVENTUALLY,) if self.rules else ()
+        applies = {
+            INVARIANTS: any(method.invariants for method in self.methods.values()),
+            MODEL: self.model is not None,
+            EVENTUALLY: bool(self.rules),
+        }
+        self.checks = tuple(check for check in applies if applies[check])
         if problem := next(self._problems(), ""):
             raise UsageError(problem)
 
@@ -241,12 +254,15 @@ def is_application(kind: object) -> bool:
 
 def _methods(kind: type) -> Iterator[Method]:
     """The marked methods. A method that overrides a marked one keeps its mark."""
-    marks: dict[str, Any] = {SET_UP: (True, {}, ())} if hasattr(kind, SET_UP) else {}
+    declarations: dict[str, _Declaration] = {}
+    if hasattr(kind, SET_UP):
+        declarations[SET_UP] = _Declaration(changes=True)
     for base in reversed(kind.__mro__):
-        functions = ((name, it) for name, it in vars(base).items() if inspect.isfunction(it))
-        marks |= {name: getattr(it, _MARK) for name, it in functions if hasattr(it, _MARK)}
-    for name, mark in marks.items():
-        yield Method(f"{kind.__name__}.{name}", name, *mark)
+        for name, member in vars(base).items():
+            if inspect.isfunction(member) and hasattr(member, _MARK):
+                declarations[name] = getattr(member, _MARK)
+    for name, declaration in declarations.items():
+        yield Method(f"{kind.__name__}.{name}", name, **declaration._asdict())
 
 
 def _takes(function: Any, positional: int, named: Collection[str]) -> bool:

@@ -65,8 +65,16 @@ BETWEEN: Mapping[str, tuple[str, str]] = {
     "monotonic-atomic-view": (READ_COMMITTED, READ_ATOMIC),
     **dict.fromkeys(
         (
-            *("cursor-stability", "PL-CS", "monotonic-view", "PL-2L", "consistent-view", "PL-2+"),
-            *("monotonic-snapshot-read", "PL-MSR", "forward-consistent-view", "PL-FCV"),
+            "cursor-stability",
+            "PL-CS",
+            "monotonic-view",
+            "PL-2L",
+            "consistent-view",
+            "PL-2+",
+            "monotonic-snapshot-read",
+            "PL-MSR",
+            "forward-consistent-view",
+            "PL-FCV",
         ),
         (READ_COMMITTED, SNAPSHOT_ISOLATION),
     ),

@@ -126,5 +126,7 @@ class ChangesCommand(Protocol):
 
 def extended(usual: ServerSpec, by: ServerSpec) -> ServerSpec:
     """The command ``by``, with the usual command instead of the word ``COMMAND``."""
-    argv = (word for it in by.argv for word in (usual.argv if it == COMMAND else (it,)))
+    argv: list[str] = []
+    for word in by.argv:
+        argv += usual.argv if word == COMMAND else [word]
     return ServerSpec(tuple(argv), {**usual.env, **by.env})

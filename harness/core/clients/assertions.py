@@ -119,7 +119,8 @@ async def explain(error: AssertionError) -> FailedAssertion:
     place = f"({Path(file).name}, line {line})"
     failure = FailedAssertion(f"an assertion {place}", message, state=_digest(message))
     with suppress(Exception):  # The source may be missing, and the system may not answer again.
-        parts, (found, code) = _Parts(), _compiled("".join(linecache.getlines(file)), line)
+        parts = _Parts()
+        (found, code) = _compiled("".join(linecache.getlines(file)), line)
         code_words = _quoted(f"assert {_text(found.test)}")
         failure = failure._replace(assertion=f"{code_words} {place}")
         holds = eval(code, {**frame.f_globals, **frame.f_locals, "__keep": parts.keep})

@@ -145,19 +145,22 @@ def _misfit(error: BaseException) -> str:
         return Path(file).name if file and _is_added(kind.__module__) else ""
     if isinstance(error, TypeError):
         called = str(error).partition("() ")[0]  # Python names the function only in the message.
-        for name in filter(_is_added, reversed([*sys.modules])):
-            definition: object = sys.modules[name]
-            for part in called.split("."):
-                definition = getattr(definition, part, None)
-            if definition is None or not _is_added(getattr(definition, "__module__", None) or ""):
-                continue
-            code = getattr(definition, "__code__", None)
-            is_written = code and not code.co_filename.startswith("<")
-            return (
-                _place(code)
-                if code and is_written
-                else Path(sys.modules[name].__file__ or name).name
-            )
+        return _place_of_definition(called)
+    return ""
+
+
+def _place_of_definition(qualified_name: str) -> str:
+    """Where the user has defined a function or a class. Empty if no file of the user has it."""
+    for name in filter(_is_added, reversed([*sys.modules])):
+        definition: object = sys.modules[name]
+        for part in qualified_name.split("."):
+            definition = getattr(definition, part, None)
+        if definition is None or not _is_added(getattr(definition, "__module__", None) or ""):
+            continue
+        code = getattr(definition, "__code__", None)
+        if code and not code.co_filename.startswith("<"):
+            return _place(code)
+        return Path(sys.modules[name].__file__ or name).name  # The code is generated.
     return ""
 
 

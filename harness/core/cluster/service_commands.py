@@ -92,9 +92,11 @@ def service_commands(server: str) -> dict[Service, str]:
 
 def written_commands(server: str) -> dict[str, str]:
     """The command of each service by its name, with the quotes that the user has written."""
+    if not service_commands(server):
+        return {}
     commands: dict[str, list[str]] = {}
     words: list[str] = []
-    for word in written_words(server) if service_commands(server) else ():
+    for word in written_words(server):
         if heading := _HEADING.fullmatch(word.strip("'")):
             words = commands[heading[1]] = []
         else:
@@ -104,8 +106,9 @@ def written_commands(server: str) -> dict[str, str]:
 
 def _check(services: list[Service]) -> None:
     names = Counter(name for service in services for name in {service.name, *service.nodes})
-    for name in (name for name in names if names[name] > 1):
-        raise UsageError(f"Two services or nodes are called {name}. Rename a service.")
+    for name in names:
+        if names[name] > 1:
+            raise UsageError(f"Two services or nodes are called {name}. Rename a service.")
     if (count := sum(len(service.nodes) for service in services)) > MOST_NODES:
         raise UsageError(f"The services have {count} nodes. Use at most {MOST_NODES}.")
     waits = {service.name: service.after for service in services}

@@ -34,7 +34,8 @@ class Timer:
     def _sleep(self, loop: asyncio.AbstractEventLoop) -> None:
         if self._handle is not None:
             self._handle.cancel()
-        self._loop, self._wakes = loop, self._due
+        self._loop = loop
+        self._wakes = self._due
         self._handle = loop.call_at(self._due, self._wake, loop)
 
     def _wake(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -62,8 +62,10 @@ def phase_of(timeline: Timeline, position: int) -> str:
 
 def severity(failure: CheckResult | None) -> tuple[bool, int]:
     """The sort key of a failure. Wrong data comes before a server that does not serve."""
-    kinds = (gravity(anomaly.kind) for anomaly in (failure.anomalies if failure else ()))
-    return not failure or failure.checker == LIVENESS, min(kinds, default=0)
+    if failure is None:
+        return True, 0
+    gravest = min((gravity(anomaly.kind) for anomaly in failure.anomalies), default=0)
+    return failure.checker == LIVENESS, gravest
 
 
 def symptom(failure: CheckResult) -> str:
@@ -109,9 +111,10 @@ def cause_of(last: Timeline, *, syncs: bool) -> str:
         return NEVER_SYNCS
     if is_of_new_node(last):
         return UNFINISHED
-    for error in (timeline.life.error for timeline in lives if timeline.life.error):
-        verb, _, pattern = error.name.partition(" ")
-        return f"a failed {verb} of {pattern}"
+    for timeline in lives:
+        if error := timeline.life.error:
+            verb, _, pattern = error.name.partition(" ")
+            return f"a failed {verb} of {pattern}"
     for timeline in reversed(lives):  # An earlier loss may only have prepared the last one.
         _, kind, pattern, _ = timeline.life.state
         again = "" if timeline is last else ", and a second crash"

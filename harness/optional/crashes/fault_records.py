@@ -24,7 +24,12 @@ def crash(
     number = 1 + sum(fault.kind == CRASH for fault in earlier)
     began_ns, ended_ns = span_ns
     return FaultRecord(
-        *(f"G{number}", CRASH, began_ns, began_ns, ended_ns, words),
+        f"G{number}",
+        CRASH,
+        began_ns,
+        began_ns,
+        ended_ns,
+        words,
         resolved=resolved,
         took_effect=Proof(True, proof),
         healed=Proof(True, "the server was started on these files"),
@@ -40,7 +45,12 @@ def absence(
     number = 1 + max((int(fault.id[1:]) for fault in earlier if fault.kind != CRASH), default=0)
     began_ns, ended_ns = span_ns
     return FaultRecord(
-        *(f"K{number}", "kill", began_ns, began_ns, ended_ns, f"{node} {words}"),
+        f"K{number}",
+        "kill",
+        began_ns,
+        began_ns,
+        ended_ns,
+        f"{node} {words}",
         resolved={"nodes": (node,)},
         took_effect=Proof(True, "the server did not run"),
         healed=Proof(True, "the server was started again, or the life has ended"),

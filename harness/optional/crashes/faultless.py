@@ -48,9 +48,9 @@ async def without_faults(
     if not _has_wrong_data(failed):
         return None
     steps = _calls(failed)
-    alone = [WRITE] * AT_ONCE
-    serial = [one for step in steps for one in (alone if step == TOGETHER else [step])]
-    serial = [step.removeprefix(BESIDE) for step in serial]
+    serial: list[str] = []
+    for step in steps:
+        serial += [WRITE] * AT_ONCE if step == TOGETHER else [step.removeprefix(BESIDE)]
     concurrent = [step for step in steps if step == TOGETHER or step.startswith(BESIDE)]
     if concurrent and not (await in_one_life(serial)).failure:
         step = concurrent[-1]

@@ -88,9 +88,11 @@ class Runner:
 
     def tally(self) -> Tally:
         """The sum of all searches."""
-        own = self.search.tally if self.search else Tally()
+        if not self.search:
+            return Tally()
+        own = self.search.tally
         total = Tally(obstacle=own.obstacle, remarks=own.remarks)
-        for tally in (self.search.tally, *self._others.values()) if self.search else ():
+        for tally in (own, *self._others.values()):
             total.add(tally)
         return total
 

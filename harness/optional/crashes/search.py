@@ -264,7 +264,8 @@ class Search:
     @staticmethod
     def _before_added_sync(crashed: Timeline, life: Life) -> Life:
         """A write can still be torn before its added sync. After that, nothing could be lost."""
-        position, (_, kind, file, _) = crashed.position_of(life.state), life.state
+        position = crashed.position_of(life.state)
+        (_, kind, file, _) = life.state
         if not (position and life.loses_power) or kind in (UNSYNCED, NAMES):
             return life
         last = crashed.files[position - 1]

@@ -112,7 +112,9 @@ class SlowMajority(ClusterSteps):
         """A pause begins only with a change, because a read would wait for its end."""
         if not self._pauses or only_reads(call):
             return await super()._call(thread, call, node, timeout_s)
-        nodes, self._pauses, processes = self._pauses, (), self.cluster.processes
+        nodes = self._pauses
+        self._pauses = ()
+        processes = self.cluster.processes
         await asyncio.gather(*map(processes.pause, nodes))
         async with task_group() as group:
             calling = group.create_task(super()._call(thread, call, node, timeout_s))

@@ -370,7 +370,11 @@ class Steps:
                 self.workload = make_workload(spec, self.target)
                 timeline.advance(self.workload)
             gave_up = await FinalReads(
-                *(self.cluster, self.target, self.workload, timeline, sorted(self.running)),
+                self.cluster,
+                self.target,
+                self.workload,
+                timeline,
+                sorted(self.running),
                 timeout_s=spec.operation_timeout_s,
                 everywhere=self.servers.are_cluster,
                 lag_s=lag_s,

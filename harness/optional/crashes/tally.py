@@ -69,8 +69,10 @@ class Tally:
         return self.tried + self.skipped + len(self.undecided) >= self.states
 
     def add(self, other: Tally) -> None:
-        self.states, self.tried = self.states + other.states, self.tried + other.tried
-        self.errors, self.skipped = self.errors + other.errors, self.skipped + other.skipped
+        self.states += other.states
+        self.tried += other.tried
+        self.errors += other.errors
+        self.skipped += other.skipped
         self.few_copies = self.few_copies or other.few_copies
         self.only_kills |= other.only_kills
         self.alone += other.alone

@@ -129,8 +129,9 @@ class Tour(ClusterSteps):
         await self._leave([follower])
         await self._fill()
         others = [*self.running]
-        for node in others if f"{COMPACT}()" in self.servers.actions() else ():
-            await self._take(f"{COMPACT}()", (node,))
+        if f"{COMPACT}()" in self.servers.actions():
+            for node in others:
+                await self._take(f"{COMPACT}()", (node,))
         await self._leave(others, orderly=True)
         await self._return(others, START)
         await self._return([follower], LONG_CATCH_UP)

@@ -193,7 +193,8 @@ class Cluster(Replay[Node]):
         runs = line["log"]
         last = runs[-1][1] if runs else min(first - 1, node.log.last)
         entries = f"entry {first}" if first == last else f"the entries {first} to {last}"
-        entries += " in the place of older entries" * (first <= node.log.last)
+        if first <= node.log.last:
+            entries += " in the place of older entries"
         node.files.saved(t, entries if runs else f"a reset of its log to entry {first - 1}")
         node.files.replace_entries(first, last)
 

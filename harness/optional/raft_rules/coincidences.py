@@ -73,7 +73,9 @@ class Coincidences(Rules):
         """Notes a restart."""
         if node.booted:
             self._note(t, node, "boot")
-        self._leading[node.name] += [t] * (node.role == "leader")
+        changes = self._leading[node.name]
+        if node.role == "leader":
+            changes.append(t)
 
     def on_role(self, t: int, node: Node, line: Fields) -> None:
         """Notes the begin or the end of a leadership."""

@@ -87,8 +87,10 @@ class Elections(Rules):
     def sent_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a vote is on disk before it is sent."""
         term = line["term"]
+        if line["pre"] or node.kept_term > term:
+            return
         kept = ballot(node.kept_term, node.kept_vote)
-        for to in () if line["pre"] or node.kept_term > term else line["to"]:
+        for to in line["to"]:
             if node.name not in self.cluster.saved.votes[term, to]:
                 self.report(Rule.SAVE_VOTE, f"sent {ballot(term, to)}, but its disk had {kept}.")
 

@@ -26,7 +26,9 @@ def losses(record: RunRecord, node: Node, t: int) -> list[Hint]:
     hints = hint("failed-sync", failed, failed)
     for did in (*files.destroyed, *files.missing()):
         hints += hint("destroyed", True, f"It had {did}, although it still needed this data.")
-    for name, file in files.present.items() if may_have_lost_power(record, node.name, t) else ():
+    if not may_have_lost_power(record, node.name, t):
+        return hints[:1]
+    for name, file in files.present.items():
         text = f"It had appended {file.size - file.synced:,} bytes to {name}, and had continued "
         hints += hint("unsynced", file.is_passed, f"{text}without a sync until a power loss.")
     return hints[:1]

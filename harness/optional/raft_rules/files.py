@@ -89,7 +89,8 @@ class Files:
         match operation:
             case "create":
                 self._has_created = True
-                self.destroyed += [f"replaced {name} by a new file"] * bool(file.writes)
+                if file.writes:
+                    self.destroyed.append(f"replaced {name} by a new file")
                 self.present[name] = File(size, size)
             case "append":
                 file.writes.append(Write(min(file.size, size), size, self.life, file.is_cut))
@@ -104,7 +105,9 @@ class Files:
                 saved = max((it.end for it in file.writes if it.saved), default=0)
                 if size < min(saved, file.synced) and file.writes[-1].life < self.life:
                     self.destroyed.append(f"cut {name} from {saved:,} saved bytes to {size:,}")
-                file.size, file.synced, file.is_cut = size, min(size, file.synced), True
+                file.size = size
+                file.synced = min(size, file.synced)
+                file.is_cut = True
                 file.writes = [it for it in file.writes if it.start < size]
             case _:
                 self._just_removed[name] = self.present.pop(name)

@@ -16,8 +16,11 @@ from harness.optional.raft_rules.rule import STEP_NS, Breach, Hint, hint
 from harness.optional.raft_rules.states import States
 
 TWICE = (
-    *(findings.SURPLUS, findings.TOO_MANY_INCREMENTS, findings.DUPLICATE_ELEMENT),
-    *(findings.DUPLICATE, findings.DELIVERED_TWICE),
+    findings.SURPLUS,
+    findings.TOO_MANY_INCREMENTS,
+    findings.DUPLICATE_ELEMENT,
+    findings.DUPLICATE,
+    findings.DELIVERED_TWICE,
 )
 """Findings that occur when a request takes effect twice."""
 
@@ -49,8 +52,13 @@ class Outcomes:
     def explain(self) -> Breach | None:
         """The cause, if one is evident."""
         rules = (
-            *(self._shared, self._refused, self._twice),
-            *(self._uncommitted, self._changed_again, self._out_of_order, self._computed),
+            self._shared,
+            self._refused,
+            self._twice,
+            self._uncommitted,
+            self._changed_again,
+            self._out_of_order,
+            self._computed,
         )
         return next((breach for rule in rules for breach in rule()), None)
 
@@ -72,14 +80,16 @@ class Outcomes:
         refusals = [
             (t, node, line, index)
             for content, answers in requests.answers.items()
-            for t, node, line in (answers if len(answers) == 1 or not requests.has_sessions else ())
+            if len(answers) == 1 or not requests.has_sessions
+            for t, node, line in answers
             if line["definite"] and not line["index"]
             for index in requests.indexes.get(content, ())
             if index not in self._known
         ]
         for write in (it for it in self._changes if it.outcome is Outcome.FAIL):
-            is_known = requests.has_sessions or write in self._named
-            for t, node, line, index in refusals if is_known else ():
+            if not (requests.has_sessions or write in self._named):
+                continue
+            for t, node, line, index in refusals:
                 own = (node, line["error"]) == (write.node, write.error)
                 commit = self._cluster.commits[index]
                 if own and write.start <= min(t, commit.t) and t <= end_of(write):
@@ -110,9 +120,11 @@ class Outcomes:
             content = self._cluster.committed_sum(write.position or 0)
             indexes = self._requests.indexes.get(content, [])
             if not self._requests.has_sessions:  # Other operations can have the same request.
+                if write.call in unknown:
+                    continue
                 indexes = [
                     it
-                    for it in (() if write.call in unknown else indexes)
+                    for it in indexes
                     if it == write.position
                     or (it not in positions and self._cluster.commits[it].t >= write.start)
                 ]
@@ -150,7 +162,9 @@ class Outcomes:
 
     def _changed_again(self) -> Iterator[Breach]:
         """A repeated request changed the state, but its client got no answer."""
-        for indexes in self._requests.indexes.values() if self._requests.has_sessions else ():
+        if not self._requests.has_sessions:
+            return
+        for indexes in self._requests.indexes.values():
             for first, second in pairwise(indexes):
                 if self._known.isdisjoint(indexes) and self._states.changed_by(second):
                     yield self._again("a request", first, second)
@@ -165,7 +179,8 @@ class Outcomes:
             possible = [
                 it for it in self._changes if it.call.f in kinds and it.start < end_of(read)
             ]
-            for value in read.result[-3:] if isinstance(read.result, tuple) else (read.result,):
+            newest = read.result[-3:] if isinstance(read.result, tuple) else (read.result,)
+            for value in newest:
                 writes = [it for it in possible if written(it) == value and it.error != MISMATCH]
                 if writes and all((it.position or 0) > (read.position or 0) for it in writes):
                     did = f"{read.node} had applied entry {read.position}, and returned the value "

@@ -57,12 +57,14 @@ class Period(Rules):
 
     def on_message(self, t: int, node: Node, line: Fields) -> None:
         """Notes a message."""
-        for peer in (line["to"] or [""]) if "to" in line else [line["from"]]:
-            key = peer, line["kind"], "to" in line, bool(line.get("entries"))
+        is_sent = "to" in line
+        peers = (line["to"] or [""]) if is_sent else [line["from"]]
+        for peer in peers:
+            key = peer, line["kind"], is_sent, bool(line.get("entries"))
             self._last[node.name][key] = t, line
         if t >= self.since_ns:
             self._begin()
-            self._lines[node.name, "to" if "to" in line else "from", line["kind"]].append(line)
+            self._lines[node.name, "to" if is_sent else "from", line["kind"]].append(line)
 
     def _begin(self) -> None:
         if not self.before:
@@ -139,9 +141,12 @@ class Period(Rules):
         faults = self.record.faults
         if window and pair <= window.healthy:
             return pair not in map(set, window.cut)
-        others = (it for it in faults if not it.spans(Effect.MEMBERS_CHANGED))
-        ends = (it.ended_ns if it.healed.holds else None for it in others)
-        return bool(faults) and all(it is not None and it <= self.since_ns for it in ends)
+        for fault in faults:
+            has_ended = fault.ended_ns is not None and fault.ended_ns <= self.since_ns
+            is_undone = has_ended and fault.healed.holds
+            if not (is_undone or fault.spans(Effect.MEMBERS_CHANGED)):
+                return False
+        return bool(faults)
 
     def is_majority(self, node: Node, others: set[str]) -> bool:
         """Whether a node and some others are a majority of its voters."""

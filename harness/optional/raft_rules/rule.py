@@ -97,7 +97,9 @@ def _line(line: Fields) -> str:
     elif what == "durable":
         what = f"durable from {line['from']}"
     fields = ", ".join(f"{name} {it}" for name, it in line.items() if name not in _HIDDEN)
-    return f"{what} ({fields[:_WIDTH]}{'…' * (len(fields) > _WIDTH)})"
+    if len(fields) > _WIDTH:
+        fields = f"{fields[:_WIDTH]}…"
+    return f"{what} ({fields})"
 
 
 def typical(breaches: Sequence[Breach]) -> Breach:

@@ -47,6 +47,7 @@ def stalls(
         for node in (it for it in others if it.name in waiting):
             yield from followers.uninformed(period, leader, node)
             yield from clients.at_follower(period, leader, node)
-        for name in waiting if reads else ():
-            yield from clients.unserved_reads(period, leader, period.cluster.nodes[name])
+        if reads:
+            for name in waiting:
+                yield from clients.unserved_reads(period, leader, period.cluster.nodes[name])
         yield from clients.refused_changes(period, leader)

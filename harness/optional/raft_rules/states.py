@@ -110,7 +110,8 @@ class States(Rules):
         original, loaded = ({it[0]: it[1:] for it in line["parts"]} for line in (lines[0], other))
         differences = []
         for name in original | loaded:
-            (was, before), (now, after) = original.get(name, (0, "")), loaded.get(name, (0, ""))
+            (was, before) = original.get(name, (0, ""))
+            (now, after) = loaded.get(name, (0, ""))
             if was != now:
                 differences.append(f"{now} {name} instead of {was}")
             elif before != after:

@@ -35,19 +35,34 @@ from harness.optional.raft_rules.states import States
 from harness.optional.raft_rules.wire import Wire
 
 _OF_ANSWERS = {
-    *(Rule.READ_QUORUM, Rule.READ_OWN_TERM, Rule.FRESH_READ_INDEX, Rule.AWAIT_READ_INDEX),
-    *(Rule.READ_APPLIED, Rule.ECHO_ROUND),
-    *(Rule.OWN_RESULT, Rule.FINAL_REFUSAL, Rule.APPLY_ONCE),
-    *(Rule.RIGHT_RESULT, Rule.CHECK_CONFLICTS),
+    Rule.READ_QUORUM,
+    Rule.READ_OWN_TERM,
+    Rule.FRESH_READ_INDEX,
+    Rule.AWAIT_READ_INDEX,
+    Rule.READ_APPLIED,
+    Rule.ECHO_ROUND,
+    Rule.OWN_RESULT,
+    Rule.FINAL_REFUSAL,
+    Rule.APPLY_ONCE,
+    Rule.RIGHT_RESULT,
+    Rule.CHECK_CONFLICTS,
 }
 _OF_DISKS = {Rule.DURABLE_LOG, Rule.DURABLE_TERM, Rule.DURABLE_VOTE, Rule.DURABLE_IDENTITY}
 _OF_QUORUMS = {Rule.ELECTION_QUORUM, Rule.COMMIT_QUORUM}
 _OF_OWN_STEPS = {
     *_OF_DISKS,
     *_OF_QUORUMS,
-    *(Rule.COMMIT_FIRST, Rule.SAVE_VOTE, Rule.ONE_VOTE, Rule.UP_TO_DATE, Rule.REJECT_OLD_TERM),
-    *(Rule.STEP_DOWN, Rule.INTACT_MESSAGE, Rule.ECHO_ROUND, Rule.NEW_IDENTITY),
-    *(Rule.READ_QUORUM, Rule.AWAIT_READ_INDEX),
+    Rule.COMMIT_FIRST,
+    Rule.SAVE_VOTE,
+    Rule.ONE_VOTE,
+    Rule.UP_TO_DATE,
+    Rule.REJECT_OLD_TERM,
+    Rule.STEP_DOWN,
+    Rule.INTACT_MESSAGE,
+    Rule.ECHO_ROUND,
+    Rule.NEW_IDENTITY,
+    Rule.READ_QUORUM,
+    Rule.AWAIT_READ_INDEX,
 }
 _LEADS_TO: dict[Rule, set[Rule]] = {
     **dict.fromkeys(_OF_QUORUMS, _OF_QUORUMS),
@@ -58,7 +73,9 @@ _LEADS_TO: dict[Rule, set[Rule]] = {
 }
 """The rules that one defect breaks after a first one, even while the logs agree."""
 _ONLY_RISKS = (
-    *(findings.ACKNOWLEDGED_TOO_EARLY, findings.LEADER_WITHOUT_A_MAJORITY, findings.NO_PRE_VOTE),
+    findings.ACKNOWLEDGED_TOO_EARLY,
+    findings.LEADER_WITHOUT_A_MAJORITY,
+    findings.NO_PRE_VOTE,
 )
 """After these violations in the traces, the logs still agree."""
 

@@ -318,8 +318,12 @@ MYSQL = Dialect(
     lock=("SELECT GET_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64), 0)",),
     unlock="SELECT RELEASE_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64))",
     variables=(
-        *("innodb_flush_log_at_trx_commit", "log_bin", "sync_binlog"),
-        *("innodb_snapshot_isolation", "wsrep_on", "wsrep_sync_wait"),
+        "innodb_flush_log_at_trx_commit",
+        "log_bin",
+        "sync_binlog",
+        "innodb_snapshot_isolation",
+        "wsrep_on",
+        "wsrep_sync_wait",
     ),
     ask_variable="SELECT @@{}",
 )

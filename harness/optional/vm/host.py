@@ -215,7 +215,8 @@ class _Host:
             with delayed(signal.SIGINT, signal.SIGTERM):
                 mirror.apply(self._folder, report.files)
         self.at_ns = max(self.at_ns, report.at_ns)
-        self._soon, self._done = report.soon, self._done or report.done
+        self._soon = report.soon
+        self._done = self._done or report.done
         for event in report.events:
             if isinstance(event, PhaseBegan) and event.phase == "set-up":
                 continue  # Here it began before the boot.

@@ -81,7 +81,9 @@ def _entry(path: Path) -> str:
 
 def _listing(folder: Path) -> str:
     found = "4./4.."
-    for path in [] if folder.name == _COMPILED else sorted(folder.iterdir()):
+    if folder.name == _COMPILED:
+        return found
+    for path in sorted(folder.iterdir()):
         # Otherwise a run would change the inputs of the next one.
         is_output = path.name == _COMPILED or os.path.lexists(path / "latest/plan.json")
         if not is_output and (entry := _entry(path)):

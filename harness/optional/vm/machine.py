@@ -75,7 +75,8 @@ class Machine:
     def start(self, snapshot: IO[bytes] | None) -> None:
         """Boots the guest, or continues it from a snapshot."""
         with ExitStack() as passed:
-            (self._port, port), (self._monitor, monitor) = socket.socketpair(), socket.socketpair()
+            (self._port, port) = socket.socketpair()
+            (self._monitor, monitor) = socket.socketpair()
             for ours, theirs in ((self._port, port), (self._monitor, monitor)):
                 self._stack.enter_context(ours)
                 passed.enter_context(theirs)
@@ -198,22 +199,30 @@ class Machine:
 
 def _command(boot: Boot, port: int, monitor: int, shared: int, memory: int) -> list[str]:
     in_file = "memory-backend-file,share=on,mem-path=/proc/self/fd"
-    return [
-        *(QEMU, "-S", "-nodefaults", "-no-user-config", "-no-reboot", "-display", "none"),
-        # This processor has no RDRAND, whose state a snapshot would lack.
-        *("-accel", "tcg", "-cpu", "Nehalem", "-m", str(boot.memory_mb), "-nic", "none"),
+    flags = ["-S", "-nodefaults", "-no-user-config", "-no-reboot"]
+    options = [
+        ("-display", "none"),
+        ("-accel", "tcg"),
+        ("-cpu", "Nehalem"),  # It has no RDRAND, whose state a snapshot would lack.
+        ("-m", str(boot.memory_mb)),
+        ("-nic", "none"),
         # Without the lock that a recording takes, QEMU's own threads make some runs differ.
-        *("-icount", "shift=0,sleep=off,rr=record,rrfile=/dev/null"),
-        *("-rtc", "base=2027-01-01,clock=vm", "-seed", "1"),
-        *("-kernel", str(cache.path_of(boot.kernel)), "-initrd", str(cache.path_of(boot.ram_disk))),
-        *("-append", f"{_KERNEL_OPTIONS} {START}"),
-        *("-chardev", "file,id=console,path=/dev/stdout,append=on", "-serial", "chardev:console"),
-        *("-chardev", f"socket,id=monitor,fd={monitor}", "-qmp", "chardev:monitor"),
-        *("-chardev", f"socket,id=port,fd={port}"),
-        *("-device", f"isa-debugcon,chardev=port,iobase={init.PORT}"),
-        *("-object", f"{in_file}/{memory},id=memory,size={boot.memory_mb}M"),
-        *("-machine", "pc,memory-backend=memory,suppress-vmdesc=on"),
-        *("-global", "migration.send-configuration=off"),
-        *("-object", f"{in_file}/{shared},id=shared,size={init.SHARED_BYTES}"),
-        *("-device", f"ivshmem-plain,memdev=shared,master=on,addr={init.SLOT}"),
+        ("-icount", "shift=0,sleep=off,rr=record,rrfile=/dev/null"),
+        ("-rtc", "base=2027-01-01,clock=vm"),
+        ("-seed", "1"),
+        ("-kernel", str(cache.path_of(boot.kernel))),
+        ("-initrd", str(cache.path_of(boot.ram_disk))),
+        ("-append", f"{_KERNEL_OPTIONS} {START}"),
+        ("-chardev", "file,id=console,path=/dev/stdout,append=on"),
+        ("-serial", "chardev:console"),
+        ("-chardev", f"socket,id=monitor,fd={monitor}"),
+        ("-qmp", "chardev:monitor"),
+        ("-chardev", f"socket,id=port,fd={port}"),
+        ("-device", f"isa-debugcon,chardev=port,iobase={init.PORT}"),
+        ("-object", f"{in_file}/{memory},id=memory,size={boot.memory_mb}M"),
+        ("-machine", "pc,memory-backend=memory,suppress-vmdesc=on"),
+        ("-global", "migration.send-configuration=off"),
+        ("-object", f"{in_file}/{shared},id=shared,size={init.SHARED_BYTES}"),
+        ("-device", f"ivshmem-plain,memdev=shared,master=on,addr={init.SLOT}"),
     ]
+    return [QEMU, *flags, *(word for option in options for word in option)]

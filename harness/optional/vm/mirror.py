@@ -25,7 +25,8 @@ class Mirror:
         room = MOST_BYTES
         for name, path in self._paths.items():
             with suppress(FileNotFoundError):
-                now, (inode, size) = path.stat(), self._sent.get(name, (0, 0))
+                now = path.stat()
+                (inode, size) = self._sent.get(name, (0, 0))
                 if room and (now.st_ino, now.st_size) != (inode, size):
                     with path.open("rb") as file:
                         offset = file.seek(

@@ -33,8 +33,17 @@ FILE = "vm.json"
 _FOR_PYTHON = ("HOME", "PYTHONPATH", "LD_LIBRARY_PATH", "XDG_CACHE_HOME")
 _FOR_PROGRAMS = ("PATH", "JAVA_HOME")
 _OF_THE_LOAD = (
-    *("time_limit_s", "rate", "burst", "concurrency", "intensity", "branches", "keep_going"),
-    *("min_operations", "min_ok_during", "min_ok_after", "max_outage_s"),
+    "time_limit_s",
+    "rate",
+    "burst",
+    "concurrency",
+    "intensity",
+    "branches",
+    "keep_going",
+    "min_operations",
+    "min_ok_during",
+    "min_ok_after",
+    "max_outage_s",
 )
 """Options that do not matter before the load."""
 

@@ -97,7 +97,9 @@ class VmRuntime(ChoosesShaper):
 
     def old_images(self) -> Sequence[str]:
         """The whole cache, because nothing tells which runs a user still wants to repeat."""
-        return [f"the snapshots and files of guests in {cache.root()}"] * cache.root().is_dir()
+        if not cache.root().is_dir():
+            return []
+        return [f"the snapshots and files of guests in {cache.root()}"]
 
     def remove_old_images(self) -> Sequence[str]:
         """Removes the cache. The kernel stays."""

@@ -81,7 +81,10 @@ class Connection:
         try:
             if self._pauses and _CONTROL.search(bare):
                 raise UsageError(_NO_CONTROL)
-            cursor.execute(statement, *[parameters] * bool(parameters))
+            if parameters:
+                cursor.execute(statement, parameters)
+            else:
+                cursor.execute(statement)
         except Exception as error:
             if self._pauses and not _is_a(error, "IntegrityError"):
                 self.failure = error

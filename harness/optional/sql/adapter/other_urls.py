@@ -68,10 +68,24 @@ _RENAMED: Mapping[str, Mapping[str, tuple[str, str]]] = {
 
 _IGNORED = frozenset(
     {
-        *("connecttimeout", "sockettimeout", "timeout", "readtimeout", "writetimeout"),
-        *("reconnect", "autoreconnect", "connectionlimit", "pooltimeout", "pgbouncer"),
-        *("allowpublickeyretrieval", "getserverpublickey", "compression"),
-        *("parsetime", "loc", "servertimezone", "useunicode", "characterencoding"),
+        "connecttimeout",
+        "sockettimeout",
+        "timeout",
+        "readtimeout",
+        "writetimeout",
+        "reconnect",
+        "autoreconnect",
+        "connectionlimit",
+        "pooltimeout",
+        "pgbouncer",
+        "allowpublickeyretrieval",
+        "getserverpublickey",
+        "compression",
+        "parsetime",
+        "loc",
+        "servertimezone",
+        "useunicode",
+        "characterencoding",
     }
 )
 """The harness has its own time-outs and connections, and sends only numbers."""

@@ -135,9 +135,11 @@ class Session:
     def start(self, level: str) -> None:
         """Does the same as :meth:`begin`, in the thread."""
         self.miscount = ""
-        statements = (*(self.dialect.begin(level) if level else (BEGIN,)), self._local_limits)
-        may_join = ";" in self._local_limits  # The driver has accepted several statements at once.
-        for statement in ["; ".join(statements)] if may_join else filter(None, statements):
+        begin = self.dialect.begin(level) if level else (BEGIN,)
+        statements = [*begin, self._local_limits]
+        if ";" in self._local_limits:  # The driver has accepted several statements at once.
+            statements = ["; ".join(statements)]
+        for statement in filter(None, statements):
             self.send(statement)
 
     def roll_back(self) -> None:

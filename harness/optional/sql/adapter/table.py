@@ -154,12 +154,16 @@ def _has_ended(process: str) -> bool:
 async def _free_if_abandoned(session: Session, table: Table, own: int) -> None:
     """If the run of a table has surely ended, drops its companions and marks it as free."""
     query = f"SELECT {PROCESS}, {OWNER} FROM {table.name} WHERE k = {_UNUSED} AND {OWNER} > {FREE}"
-    for process, number in await session.execute(query) if await _succeeds(session, query) else ():
-        if _has_ended(text(process)):
-            # A run with the same seed has already replaced them by its own.
-            for name in _companions(int(number)) if int(number) != own else ():
+    if not await _succeeds(session, query):
+        return
+    for process, number in await session.execute(query):
+        if not _has_ended(text(process)):
+            continue
+        owner = int(number)
+        if owner != own:  # A run with the same seed has already replaced them by its own.
+            for name in _companions(owner):
                 await _succeeds(session, f"DROP TABLE IF EXISTS {name}")
-            await _succeeds(session, _hand_over(table, int(number), FREE))
+        await _succeeds(session, _hand_over(table, owner, FREE))
 
 
 def _hand_over(table: Table, old: int, new: int) -> str:

@@ -80,8 +80,10 @@ def _is_jdbc(url: str) -> bool:
 
 def _parameters(query: str, driver: str, is_jdbc: bool) -> list[tuple[str, str]]:
     """The names and values in a query. A password ends only before what can be a parameter."""
+    if not query:
+        return []
     found: list[tuple[str, str]] = []
-    for part in query.split("&") if query else ():
+    for part in query.split("&"):
         name, equals, value = part.partition("=")
         follows_secret = found and _SECRET.fullmatch(found[-1][0])
         is_name = is_parameter(name, driver) or (is_jdbc and _CAMEL_CASE.fullmatch(name))
