@@ -50,12 +50,14 @@ def templates_of(changes: Iterable[FileOperation]) -> list[str]:
 
 def _are_random(names: dict[str, str]) -> bool:
     """``names`` has a name for each part. Those that have one pattern need no template."""
-    return (
-        len(names) >= FEWEST
-        and len({*map(pattern_of, names.values())}) > 1
-        and all(len({*column}) > 1 for column in zip(*names, strict=True))
-        and 2 * sum(bool(_UNLIKE_A_WORD.search(part)) for part in names) > len(names)
-    )
+    if len(names) < FEWEST:
+        return False
+    patterns = {pattern_of(name) for name in names.values()}
+    if len(patterns) < 2:
+        return False
+    each_letter_varies = all(len(set(letters)) > 1 for letters in zip(*names, strict=True))
+    unlike_words = [part for part in names if _UNLIKE_A_WORD.search(part)]
+    return each_letter_varies and len(unlike_words) > len(names) / 2
 
 
 def renamed(

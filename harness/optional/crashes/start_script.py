@@ -17,10 +17,6 @@ def start_script(target: Target, place: Place) -> str:
     alone = replace(place, addresses={place.node: "127.0.0.1"}, home=_HOME, shared=_HOME)
     server = target.server(alone)
     words = ("env", *(f"{name}={value}" for name, value in server.env.items()), *server.argv)
-    quoted = (
-        '"$home"'.join(part and shlex.quote(part) for part in word.split(_HOME)) or "''"
-        for word in words
-    )
     return f"""\
 #!/bin/sh
 # Starts the server at 127.0.0.1, on a copy of the files that the crash has left.
@@ -31,5 +27,11 @@ mkdir "$home/data"
 tar --xattrs --numeric-owner -xpzf "$(dirname "$0")/{DATA_FILE}" -C "$home/data"
 echo "The data is in $home/data."
 cd "$home"
-exec {" ".join(quoted)}
+exec {" ".join(map(_quoted, words))}
 """
+
+
+def _quoted(word: str) -> str:
+    """A word for the shell, in which the variable ``home`` stands for the node's home."""
+    parts = [shlex.quote(part) if part else "" for part in word.split(_HOME)]
+    return '"$home"'.join(parts) or "''"

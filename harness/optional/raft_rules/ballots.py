@@ -48,28 +48,35 @@ class Ballots(Rules):
         name = node.name
         other = line["from"]
         voters = self.cluster.voters(node)
-        end = (line["last_term"], line["last"])
-        state = self._state.get(node.name)
-        traits = {
-            "stranger": other not in voters
-            and f"{other} is not a voter in the configuration of {name}",
-            "learner": name not in voters and f"{name} is not a voter in its own configuration",
-            "shorter": end[1] < node.log.last
-            and f"the log of {other} has a newer last term, but is shorter than that of {name}",
-            "equal": end == node.end and f"the logs of {other} and {name} end with the same entry",
-            "voted": line["term"] > node.term == node.kept_term
-            and node.kept_vote not in (None, other)
-            and f"{name} has voted for {node.kept_vote} in its own, earlier term {node.term}",
-            "gap": line["term"] > node.term + 1 and f"{name} is several terms behind",
-            "candidate": node.role == "candidate" and f"{name} is a candidate itself",
-            "campaigning": state == "campaigning" and f"{name} has asked for votes itself",
-            "following": state == "following"
-            and f"{name} still knows a leader that has long been silent",
-            "started": state == "started" and f"{name} has heard no leader since its start",
-            "snapshot": 0 < node.log.snapshot == node.log.last
-            and f"the whole log of {name} is in its snapshot",
-        }
-        self._traits[name, other, line["pre"]] = {key: it for key, it in traits.items() if it}
+        state = self._state.get(name)
+        traits: dict[str, str] = {}
+        if other not in voters:
+            traits["stranger"] = f"{other} is not a voter in the configuration of {name}"
+        if name not in voters:
+            traits["learner"] = f"{name} is not a voter in its own configuration"
+        if line["last"] < node.log.last:
+            traits["shorter"] = (
+                f"the log of {other} has a newer last term, but is shorter than that of {name}"
+            )
+        if (line["last_term"], line["last"]) == node.end:
+            traits["equal"] = f"the logs of {other} and {name} end with the same entry"
+        if line["term"] > node.term == node.kept_term and node.kept_vote not in (None, other):
+            traits["voted"] = (
+                f"{name} has voted for {node.kept_vote} in its own, earlier term {node.term}"
+            )
+        if line["term"] > node.term + 1:
+            traits["gap"] = f"{name} is several terms behind"
+        if node.role == "candidate":
+            traits["candidate"] = f"{name} is a candidate itself"
+        if state == "campaigning":
+            traits["campaigning"] = f"{name} has asked for votes itself"
+        if state == "following":
+            traits["following"] = f"{name} still knows a leader that has long been silent"
+        if state == "started":
+            traits["started"] = f"{name} has heard no leader since its start"
+        if 0 < node.log.snapshot == node.log.last:
+            traits["snapshot"] = f"the whole log of {name} is in its snapshot"
+        self._traits[name, other, line["pre"]] = traits
 
     def sent_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Notes the traits that do not prevent a vote."""

@@ -126,10 +126,15 @@ def _with_quorum(first: list[Breach], found: Sequence[list[Breach]]) -> list[Bre
     both = [it for it in found if it[0].rule in (Rule.ELECTION_QUORUM, Rule.COMMIT_QUORUM)]
     if len(both) < 2 or first not in both:
         return first
-    shared = set.intersection(*({it.id for one in some for it in one.hints} for some in both))
+    hint_ids = [{hint.id for breach in breaches for hint in breach.hints} for breaches in both]
+    shared = set.intersection(*hint_ids)
     text = "Both elections and commits succeed without a majority, so the quorum is wrong."
     wrong = Hint("quorum", Strength.SURE, text)
-    return [replace(it, hints=(wrong, *(h for h in it.hints if h.id in shared))) for it in first]
+    explained = []
+    for breach in first:
+        kept = [hint for hint in breach.hints if hint.id in shared]
+        explained.append(replace(breach, hints=(wrong, *kept)))
+    return explained
 
 
 def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:

@@ -101,10 +101,13 @@ class Followers(Rules):
         own = self._of[node.name]
         if self.cluster.led_by(node.name, term) and index > node.log.last:
             return True
-        return bool(own.senders) and any(
-            index in heard.offered and (it not in leaders or leaders[it].term_at(index) == term)
-            for it, heard in own.terms.items()
-        )
+        if not own.senders:
+            return False
+        for leaders_term, heard in own.terms.items():
+            leader = leaders.get(leaders_term)
+            if index in heard.offered and (leader is None or leader.term_at(index) == term):
+                return True
+        return False
 
     def got_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes that a follower may have all entries of a snapshot."""

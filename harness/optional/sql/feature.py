@@ -11,7 +11,7 @@ from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 from harness.optional.sql.adapter.url import Url, without_password
 from harness.optional.sql.dialects import Dialect, dialect_of_url
-from harness.optional.sql.published_bugs import UPSERT_READ, PublishedBug, published
+from harness.optional.sql.published_bugs import UPSERT_READ, BugOfForm, published
 from harness.optional.sql.variety import GROUPS
 
 
@@ -41,5 +41,5 @@ class Sql(SqlDatabases):
     def published_cause(self, record: RunRecord, anomaly: Anomaly) -> Cause | None:
         return published(record, anomaly)
 
-    def published_bug(self, cause: Cause) -> PublishedBug | None:
+    def published_bug(self, cause: Cause) -> BugOfForm | None:
         return UPSERT_READ if cause.id == UPSERT_READ.cause else None

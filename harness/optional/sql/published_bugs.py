@@ -17,7 +17,7 @@ from harness.optional.sql.variety import GROUPS, WITHOUT, WRITING_READS
 
 
 @dataclass(frozen=True, slots=True)
-class PublishedBug:
+class BugOfForm:
     """A bug that needs one form of SQL.
 
     Attributes:
@@ -61,7 +61,7 @@ class PublishedBug:
         )
 
 
-UPSERT_READ = PublishedBug(
+UPSERT_READ = BugOfForm(
     causes.UNPROTECTED_UPSERT,
     "PostgreSQL",
     "serializable does not protect a row that was read by INSERT … ON CONFLICT",
@@ -81,7 +81,9 @@ def published(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     release = record.settings.values.get("server", "") if record.settings else ""
     if not (record.plan and anomaly.cycle and UPSERT_READ.affects(release)):
         return None
-    for result in (one for one in record.results if one.verdict is Verdict.INVALID):
+    for result in record.results:
+        if result.verdict is not Verdict.INVALID:
+            continue
         levels = result.strength.levels if result.strength else {}
         if levels.get(SNAPSHOT_ISOLATION, Verdict.INVALID) is Verdict.INVALID:
             return None

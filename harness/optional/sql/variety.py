@@ -191,9 +191,13 @@ def _mix(
 ) -> list[Form]:
     """All combinations of the forms of a period."""
     rng = derive(seed, f"sql/period/{period}")
-    used = [it for it in accepted if rng.random() < (guard_chance if it.guard else IN_USE)]
+    used = [form for form in accepted if rng.random() < (guard_chance if form.guard else IN_USE)]
     used = used or rng.sample(accepted or [PLAIN], 1)
-    fields = zip(PLAIN, *(it for it in used if may_lock or not (it.lock or it.read)), strict=True)
-    choices = ([*dict.fromkeys(it)] for it in fields)
-    kept = (it[1:] if it[1:] and rng.random() < REPLACES else it for it in choices)
-    return [Form(*it) for it in product(*kept)]
+    if not may_lock:
+        used = [form for form in used if not (form.lock or form.read)]
+    choices = []
+    for values_of_field in zip(PLAIN, *used, strict=True):
+        plain, *others = dict.fromkeys(values_of_field)
+        replaces_plain = others and rng.random() < REPLACES
+        choices.append(others if replaces_plain else [plain, *others])
+    return [Form(*values) for values in product(*choices)]

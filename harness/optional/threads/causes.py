@@ -81,7 +81,9 @@ def _weights(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> dict[Hol
     writes = [call for call in of_key if call.call.function.changes][-MOST_WRITES:]
     first_ns = min(since_ns, *(call.start for call in writes), until_ns)
     weights = {}
-    for hold in (hold for hold in holds if first_ns <= hold.end_ns and hold.at_ns <= until_ns):
+    for hold in holds:
+        if hold.end_ns < first_ns or hold.at_ns > until_ns:
+            continue
         during = _during(hold, writes)
         is_held = any(call.start <= hold.at_ns and hold.end_ns <= end_of(call) for call in during)
         overtakes = any(hold.at_ns <= call.start and end_of(call) <= hold.end_ns for call in during)

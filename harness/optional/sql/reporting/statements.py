@@ -100,16 +100,22 @@ def _concurrent(anomaly: Anomaly, record: RunRecord) -> Iterator[tuple[int, Sent
     written = {
         it.index: {step[1] for step in it.steps if not is_read(step)} for it in anomaly.transactions
     }
-    indexes = {it for index in written for it in range(max(0, index - NEAR), index + NEAR)}
-    near = having(record.history.operations, "index", sorted(indexes))
-    committed = {it.index: it for it in near if it.outcome is Outcome.OK}
-    writers = [committed[it] for it in written if it in committed]
+    indexes = {near for index in written for near in range(max(0, index - NEAR), index + NEAR)}
+    nearby = having(record.history.operations, "index", sorted(indexes))
+    committed = {call.index: call for call in nearby if call.outcome is Outcome.OK}
+    writers = [committed[index] for index in written if index in committed]
     transcripts = record.transcripts(committed.keys())
-    for other in (it for it in committed.values() if it.index in transcripts):
-        met = (it for it in writers if it.start < (other.end or 0) and other.start < (it.end or 0))
-        keys = {key for it in met for key in written[it.index]}
+    for other in committed.values():
+        if other.index not in transcripts:
+            continue
+        keys: set[Value] = set()
+        for writer in writers:
+            if writer.start < (other.end or 0) and other.start < (writer.end or 0):
+                keys |= written[writer.index]
         steps = zip(as_steps(other.call.value), transcripts[other.index].steps, strict=False)
-        yield from ((other.index, sent) for step, sent in steps if step[1] in keys)
+        for (_, key, _), sent in steps:
+            if key in keys:
+                yield other.index, sent
 
 
 def _earliest(

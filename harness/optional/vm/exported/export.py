@@ -127,6 +127,22 @@ def _volume(mount: Mount) -> tuple[str, str, str, int]:
     return mount.service, str(mount.target) if mount.from_image else "", str(mount.source), mode
 
 
+def _environment(
+    service: Mapping[str, Any], image: Mapping[str, Any], hostname: str
+) -> dict[str, str]:
+    """The variables of a service. Its own ones override those of its image."""
+    environment = {"PATH": PATH, "HOSTNAME": hostname}
+    for assignment in image.get("Env") or ():
+        key, _, value = assignment.partition("=")
+        environment[key] = value
+    for key, value in _unescaped(service).get("environment", {}).items():
+        environment[key] = str(value)
+    for key, value in (service.get("environment") or {}).items():
+        if value is None:  # Compose found no value for it, which also unsets that of the image.
+            environment.pop(key, None)
+    return environment
+
+
 def _binds(file: File, folder: Path) -> dict[str, tuple[Owner, ...]]:
     """The outermost bind mounts that exist."""
     paths = [it.path for it in bind_mounts.sources(file, folder) if it.exists]
@@ -165,17 +181,11 @@ def _service(
         raise UsageError(f"Service {name} has no command. Add one to the Compose file.")
     hostname = own.get("hostname", name)
     aliases = [it for net in features.networks_of(own).values() for it in net.get("aliases", ())]
-    environment = {"PATH": PATH, "HOSTNAME": hostname}
-    environment.update(it.partition("=")[::2] for it in image.get("Env") or ())
-    environment.update((key, str(it)) for key, it in own.get("environment", {}).items())
-    for key, value in (file["services"][name].get("environment") or {}).items():
-        if value is None:  # Compose found no value for it, which also unsets that of the image.
-            environment.pop(key, None)
     return Service(
         image=str(unpacked),
         entrypoint=entrypoint,
         command=command,
-        environment=environment,
+        environment=_environment(file["services"][name], image, hostname),
         working_dir=own.get("working_dir") or image.get("WorkingDir") or "/",
         user=str(own.get("user") or image.get("User") or ""),
         names=tuple(dict.fromkeys([hostname, name, own.get("container_name", name), *aliases])),
