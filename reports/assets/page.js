@@ -35,16 +35,25 @@ function nextTheme() {
   redraw();
 }
 
+// The name that a screen reader speaks must contain the visible text.
+function showOnButton(button, text) {
+  button.textContent = text;
+  if (!button.ariaLabel) return;
+  button.dataset.name ??= button.ariaLabel;
+  const { name } = button.dataset;
+  button.ariaLabel = name.includes(text) ? name : `${name}: ${text}`;
+}
+
 async function copy(button) {
   const source = element(button.dataset.copy);
   try {
     await navigator.clipboard.writeText(source.textContent);
-    button.textContent = 'Copied';
+    showOnButton(button, 'Copied');
   } catch {
     getSelection().selectAllChildren(source);
-    button.textContent = 'Selected';
+    showOnButton(button, 'Selected');
   }
-  setTimeout(() => { button.textContent = 'Copy'; }, 1500);
+  setTimeout(() => showOnButton(button, 'Copy'), 1500);
 }
 
 const KEYS = {
