@@ -16,6 +16,7 @@ from harness.series.executors.worker_pool import InProcess
 from harness.series.small_runs import SmallRuns
 from tests.cli import commands
 from tests.cli.commands import harness, until
+from tests.support.marks import every
 
 pytestmark = pytest.mark.slow
 
@@ -71,12 +72,15 @@ def assert_finding_is_kept(summary: Path) -> None:
 
 @pytest.mark.parametrize(
     ("owner", "name"),
-    [
-        (reports, "write_if_possible"),
-        (SmallRuns, "make"),
-        (life_cycle, "note_suite"),
-        (suite_outputs, "write_index"),
-    ],
+    every(
+        2,
+        [
+            (reports, "write_if_possible"),
+            (SmallRuns, "make"),
+            (life_cycle, "note_suite"),
+            (suite_outputs, "write_index"),
+        ],
+    ),
     ids=["report of the run", "reduction", "rates", "files of the suite"],
 )
 def test_a_signal_costs_no_finding(summary, monkeypatch, owner, name) -> None:

@@ -10,6 +10,7 @@ from tests.cli.commands import harness, need
 from tests.programs import unsynced_state
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_a_run_names_and_keeps_the_file_that_a_power_loss_has_broken(tmp_path):
     """The client lacks the default workload."""

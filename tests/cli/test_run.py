@@ -103,6 +103,7 @@ def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime, firewall, tm
     assert bare.returncode == 1, bare.stdout + bare.stderr
 
 
+@pytest.mark.soak
 def test_writes_that_no_majority_had_are_lost_after_a_partition(runtime, firewall, tmp_path):
     """With this bug, a leader that is cut off acknowledges writes until its election time-out."""
     need(runtime)

@@ -103,6 +103,7 @@ def _with_token(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SHOP_TOKEN", "Zq9callerZq9")
 
 
+@pytest.mark.soak
 def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path) -> None:
     github = GitHub(tmp_path, tmp_path / "bin")
     github.programs.mkdir()

@@ -73,6 +73,7 @@ def test_a_worker_that_dies_costs_no_other_run_its_verdict(tmp_path):
     assert done[1].sentence.startswith("The process of a run died")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_a_signal_ends_all_runs(tmp_path, monkeypatch, number):
     monkeypatch.setenv(TOKEN, token := secrets.token_hex(8))

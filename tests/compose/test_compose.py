@@ -246,6 +246,7 @@ def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
     assert get("10.231.9.3:8000", "mine") is None, "the user's stack got no write"
 
 
+@pytest.mark.soak
 def test_runs_that_begin_together_do_not_both_take_a_fixed_subnet(image, tmp_path):
     member = node(image, "b", "b=10.231.8.3", networks={"default": {"ipv4_address": "10.231.8.3"}})
     networks = {"default": {"ipam": {"config": [{"subnet": "10.231.8.0/24"}]}}}
@@ -267,6 +268,7 @@ def test_runs_that_begin_together_do_not_both_take_a_fixed_subnet(image, tmp_pat
     assert not left_over()
 
 
+@pytest.mark.soak
 def test_a_stop_waits_only_for_a_container_that_gets_its_signal(image, tmp_path, monkeypatch):
     """Python handles SIGINT, but not SIGTERM."""
     services = {
@@ -394,6 +396,7 @@ def test_a_container_that_starts_cannot_cross_a_partition_before_it_has_rules(st
     asyncio.run(story())
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("firewall", [in_soak("nft"), "iptables"])
 def test_a_cut_of_running_containers_expires_without_the_agent(stack, firewall):
     async def story():
@@ -427,6 +430,7 @@ def test_a_cut_of_running_containers_expires_without_the_agent(stack, firewall):
     asyncio.run(story())
 
 
+@pytest.mark.soak
 def test_a_running_container_keeps_its_own_limit(stack):
     async def story():
         async with harness.cluster(containers=f"app={PROJECT}", client=Store) as cluster:

@@ -94,6 +94,7 @@ def test_live_homes_are_in_the_container_and_their_logs_are_kept(folder):
     assert f"device {folder.stat().st_dev}" not in log
 
 
+@pytest.mark.soak
 @on_both
 def test_ctrl_c_in_a_partition_saves_the_history(folder):
     command = [RUN, "harness", "run", "--nemesis=partition", "--nodes=3", "--rate=10", SLOW_START]

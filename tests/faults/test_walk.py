@@ -82,6 +82,7 @@ def test_the_reference_raft_passes_a_step_of_each_way(tmp_path):
     assert at_port.proven and at_port.took_effect.figures["at_port"] > 0
 
 
+@pytest.mark.soak
 def test_the_reference_raft_drops_a_long_tail(tmp_path):
     need("netns")
     tail = LONG_TAIL + 8

@@ -138,7 +138,9 @@ def test_core_names_no_package_above_it_even_in_a_string() -> None:
         assert not name.search(path.read_text()), path
 
 
-@pytest.mark.parametrize("runtime", ["sim", pytest.param("netns", marks=pytest.mark.netns)])
+@pytest.mark.parametrize(
+    "runtime", ["sim", pytest.param("netns", marks=[pytest.mark.netns, pytest.mark.soak])]
+)
 def test_a_plain_run_loads_no_optional_feature(runtime: str, tmp_path: Path) -> None:
     code = "import sys; from harness.cli import main; print(main(sys.argv[1:]), *sys.modules)"
     run = f"run --runtime {runtime} --nemesis partition --nodes 3 --time-limit 8 --seed 1".split()

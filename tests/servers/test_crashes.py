@@ -29,6 +29,7 @@ runpy.run_path({folder!r} + "/store.py", run_name="__main__")
 """
 
 
+@pytest.mark.soak
 def test_a_crash_is_found_although_a_fault_restarts_the_server(tmp_path: Path) -> None:
     need("netns")
     script = tmp_path / "server.py"

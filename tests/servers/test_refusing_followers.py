@@ -87,6 +87,7 @@ def have_many_keys(calls) -> bool:
     return len(written_keys(calls)) >= 16
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("durable", "promise"),
     [in_soak(True, "linearizable"), (False, "linearizable"), in_soak(False, "sequential")],

@@ -83,6 +83,7 @@ def test_the_entry_is_found_and_stored(tmp_path):
     assert (len(again.nodes), again.called_nodes) == (11, ("api1", "api2"))
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_a_client_that_goes_to_a_peer_makes_no_worker_an_entry():
     services = SERVICES | {"worker": {"command": "sleep 1000"}}
@@ -94,6 +95,7 @@ def test_a_client_that_goes_to_a_peer_makes_no_worker_an_entry():
     assert asyncio.run(story()) == ("api1", "api2")
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_unrelated_stores_are_not_taken_for_one(tmp_path):
     stores = {name: {"command": f"{NODE} store"} for name in ("main", "cache")}

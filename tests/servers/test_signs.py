@@ -35,6 +35,7 @@ def test_the_report_of_a_detector_is_a_violation(tmp_path):
     assert code == ExitCode.VIOLATION and "log.c:7:3" in text
 
 
+@pytest.mark.soak
 def test_an_error_exit_is_a_violation_although_a_loop_restarts_the_server(tmp_path):
     (tmp_path / "loop.sh").write_text(f'while :; do {STORE} "$1" gives-up; done')
     code, text = run(tmp_path, "sh loop.sh {data}")
@@ -71,6 +72,7 @@ def test_a_logged_panic_is_a_doubt_until_it_is_accepted(tmp_path):
     assert code == ExitCode.VALID and "harmless" in text
 
 
+@pytest.mark.soak
 def test_data_of_an_earlier_run_is_a_mistake_of_the_set_up(tmp_path):
     """A write may replace the old value of a register before any read. A counter keeps it."""
     counters = f"--client={moody_store.__file__}:Counters", "--workload=counter"
@@ -81,6 +83,7 @@ def test_data_of_an_earlier_run_is_a_mistake_of_the_set_up(tmp_path):
     assert code == ExitCode.USAGE and "earlier run" in text
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("step", "code"), [(1, ExitCode.ENVIRONMENT), (0, ExitCode.VIOLATION)])
 def test_a_kill_for_lack_of_memory_is_not_the_fault_of_the_server(
     tmp_path, monkeypatch, step, code

@@ -38,6 +38,7 @@ def run_sets(out: Path, trait: str, **options) -> RunRecord:
     return run(out, server=server, client=f"{PROGRAMS / 'quorum_sets.py'}:Sets", **options)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("trait", "reason"), [("16-bit", REFUSED), ("short-row", CHANGED)])
 def test_a_system_that_cannot_carry_marks_still_passes(trait, reason, tmp_path) -> None:
     record = run_sets(tmp_path, trait, **COUNT)
@@ -59,12 +60,14 @@ def kinds(record: RunRecord) -> set[str]:
     return {anomaly.kind for result in record.results for anomaly in result.anomalies}
 
 
+@pytest.mark.soak
 def test_a_write_that_the_last_node_brings_back_is_not_lost(tmp_path) -> None:
     record = run_sets(tmp_path, "first-syncs", nemesis="crash:copies")
     assert kinds(record) == {findings.STALE_READ}
     assert record.crash.diagnosis == UNSYNCED_ANSWER
 
 
+@pytest.mark.soak
 def test_a_violation_before_any_crash_is_not_blamed_on_the_search(tmp_path) -> None:
     record = run_sets(tmp_path, "drops-some", nemesis="crash:copies")
     assert record.ending.outcome is RunOutcome.BROKEN

@@ -359,6 +359,7 @@ def test_an_interrupted_action_is_repeated_and_interrupted_again(
     assert all("during compact()" in one.cause for one in triage(record).ending.findings)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("defect", "found"), [("none", []), ("old copy", ["a race between compact() and writes"])]
 )
@@ -390,6 +391,7 @@ def staging(monkeypatch):
     monkeypatch.setattr("harness.optional.crashes.reduction.MOST_MILDER", 0)
 
 
+@pytest.mark.soak
 @pytest.mark.usefixtures("staging")
 def test_two_missing_syncs_in_a_row_are_both_tested(search):
     record = search("none", settled=True)
@@ -489,6 +491,7 @@ def test_data_outside_the_folder_gives_no_verdict(search):
     assert not figures(record)["tried"]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("reads", "settled"), [((READ,), False), ((), True)])
 def test_a_loss_in_an_action_needs_no_restart(search, monkeypatch, reads, settled):
     """Without a read in the recording, only crash states show the loss."""

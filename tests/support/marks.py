@@ -17,3 +17,14 @@ def mainly(runtime):
             marks.append(pytest.mark.soak)
         cases.append(pytest.param(name, marks=marks))
     return cases
+
+
+def every(step, cases):
+    """CI runs the first of each ``step`` cases, and ``make soak`` the others.
+
+    A case is one value, or a tuple of values.
+    """
+    return [
+        case if place % step == 0 else in_soak(*(case if isinstance(case, tuple) else [case]))
+        for place, case in enumerate(cases)
+    ]

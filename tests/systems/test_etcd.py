@@ -67,6 +67,7 @@ def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     assert set(last_json(again)["checkers"]) == CHECKS
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("runtime", mainly("netns"))
 def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
     runtime: str, tmp_path: Path

@@ -10,6 +10,7 @@ from harness.agent.disk import states
 from harness.agent.disk.contact import Contact
 from harness.agent.disk.losses import Loss
 from harness.agent.disk.node_disk import NodeDisk
+from tests.support.marks import every
 from tests.unit.agent.tree_files import content
 
 ALONE, CONNECTED = 1, 2
@@ -187,7 +188,7 @@ def test_only_the_last_write_is_undone_and_only_if_the_run_may_lose_it(may_lose_
     assert server.tries() == tries
 
 
-@pytest.mark.parametrize("seed", range(100))
+@pytest.mark.parametrize("seed", every(4, range(100)))
 def test_each_try_has_all_synced_bytes_and_only_written_ones(seed):
     rng, server = random.Random(seed), Server(seed=seed)
     synced, written = dict[str, bytes](), dict[str, bytes]()

@@ -25,6 +25,7 @@ from harness.core.values import Value
 from harness.core.verdict import Verdict
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
+from tests.support.marks import every
 
 SIZE = 1_000
 
@@ -59,7 +60,9 @@ def one_lost(model: str) -> History:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("model", ["set", "set:initial=any", "kv-append", "unordered-queue"])
+@pytest.mark.parametrize(
+    "model", every(2, ["set", "set:initial=any", "kv-append", "unordered-queue"])
+)
 def test_the_counterexample_is_small_and_found_in_a_few_passes(
     monkeypatch: pytest.MonkeyPatch, model: str
 ) -> None:

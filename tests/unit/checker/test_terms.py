@@ -15,6 +15,7 @@ from harness.core.operations import History, Operation
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Verdict
 from tests.oracles.word_oracle import DIRTY, LOST, MISSING, STALE, true_terms
+from tests.support.marks import every
 from tests.support.properties import randoms
 from tests.unit.checker.final_reads import FAIL, INFO, NODES, OK, final, judged, op
 
@@ -90,7 +91,7 @@ def lagging_store(model: str, rng: Random) -> list[Operation]:
     return [*operations, *map(final, ["read"] * len(NODES), answers, NODES)]
 
 
-@pytest.mark.parametrize(("checker", "model"), CHECKS)
+@pytest.mark.parametrize(("checker", "model"), every(3, CHECKS))
 @given(rng=randoms)
 def test_a_verdict_uses_only_terms_that_are_true(checker: str, model: str, rng: Random) -> None:
     for _ in range(HISTORIES):

@@ -64,7 +64,7 @@ def test_columns_have_the_same_changed_keys(files):
         assert selections.keys_changed_by(part) == selections.keys_changed_by([*part])
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.usefixtures("as_columns")
 @pytest.mark.parametrize("format", FORMATS)
 def test_a_simulated_database_has_the_same_analysis(files, format):

@@ -11,6 +11,7 @@ from harness.core.results.setup import REPLAYS, Repeats
 from harness.debug.confirmation import LUCK, MEASURING, Answer, Tally, is_vague, runs_needed
 from harness.debug.rate import Rate
 from harness.debug.wanted import Judged, Shown
+from tests.support.marks import every
 from tests.unit.reports import records
 
 PASS = Judged(Shown.PASSED, rounds=1)
@@ -107,7 +108,7 @@ def chance_of_wrong_fixed(chance, first_runs, patience, measurements=30):
 
 
 @pytest.mark.parametrize("first_runs", [0, 5, 12])
-@pytest.mark.parametrize("patience", [10, 30, 100])
+@pytest.mark.parametrize("patience", every(3, [10, 30, 100]))
 def test_the_whole_procedure_is_wrong_less_often_than_it_says(first_runs, patience):
     chances = 0.01, 0.02, 0.03, 0.05, 0.08, 0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 0.9
     wrong = [chance_of_wrong_fixed(chance, first_runs, patience) for chance in chances]

@@ -101,7 +101,7 @@ def test_the_number_of_fields_has_a_limit(syntax, tmp_path):
         read_history(path)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("head", "row"),
     [
@@ -147,5 +147,6 @@ def test_the_limit_of_an_enclosing_cgroup_counts(files, tmp_path, monkeypatch):
     assert memory_cap.free_bytes() == 700
 
 
+@pytest.mark.soak
 def test_records_of_any_shape(tmp_path):
     assert not next(filter(None, (problem(it, tmp_path) for it in range(400))), None)

@@ -84,6 +84,7 @@ def test_a_piece_may_end_anywhere(tmp_path, text, saved):
         assert compare(path, verdicts=piece == 1, piece=piece)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", [0, in_soak(1), in_soak(2)])
 def test_random_files(tmp_path, seed):
     rng, path = random.Random(seed), tmp_path / "history"

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from harness.core.checklist import LEARNT
 from harness.core.walks import Tally
 from harness.nemesis.walk.abilities import Abilities, Learnt
+from tests.support.marks import every
 
 
 class Consensus:
@@ -101,7 +102,7 @@ def test_no_store_is_asked_for_a_write_that_it_may_refuse(store_and_size, rng):
     walk(*store_and_size, random_hops(rng))
 
 
-@pytest.mark.parametrize("size", [3, 4, 5])
+@pytest.mark.parametrize("size", every(3, [3, 4, 5]))
 @given(st.randoms(use_true_random=True))
 def test_each_majority_of_a_plain_store_must_serve_also_in_later_walks(size, rng):
     store = Consensus([1] * size, size // 2 + 1, size // 2 + 1)

@@ -32,6 +32,7 @@ from harness.nemesis.restart import Restart
 from harness.runtime.netns import NetnsRuntime
 from harness.target.adapters.raft import RaftTarget
 from tests.conftest import unavailable
+from tests.support.marks import in_soak
 
 pytestmark = pytest.mark.netns
 
@@ -138,11 +139,16 @@ async def write(real: RealCluster, node: str, count: int) -> None:
     await client.close()
 
 
-@pytest.mark.parametrize(
-    ("nemesis", "params"),
-    CASES,
-    ids=[f"{nemesis.name}-{number}" for number, (nemesis, _) in enumerate(CASES)],
-)
+def cases() -> Iterator[object]:
+    """CI runs the first case of each nemesis."""
+    seen = set()
+    for number, (nemesis, params) in enumerate(CASES):
+        case = in_soak if nemesis.name in seen else pytest.param
+        seen.add(nemesis.name)
+        yield case(nemesis, params, id=f"{nemesis.name}-{number}")
+
+
+@pytest.mark.parametrize(("nemesis", "params"), [*cases()])
 def test_it_takes_effect_and_is_undone(
     real: RealCluster, nemesis: Nemesis, params: dict[str, Value]
 ) -> None:

@@ -249,7 +249,7 @@ def crowd(count: int) -> tuple[Operation, ...]:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_many_operations_stay_small() -> None:
     record = records.stale_read()
     operations = crowd(200_000)

@@ -287,7 +287,7 @@ def history_of(script: Script) -> History:
     return History(sorted(done, key=lambda it: it.start))
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("number", [400, in_soak(3_000)])
 def test_the_answers_of_every_script_violate_the_promise(number: int) -> None:
     scripts = 0

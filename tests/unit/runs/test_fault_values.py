@@ -22,6 +22,7 @@ from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.series.choice.explorer import Explorer
+from tests.support.marks import every
 
 
 def schedule_of(faults, **more):
@@ -183,18 +184,21 @@ def test_a_proof_fails_if_it_measures_another_value():
 
 @pytest.mark.parametrize(
     ("fault", "figure", "least", "most"),
-    [
-        ("slow:all:delay=2s", "delay_ms", 1999, 2001),
-        ("slow:clients:delay=3s", "delay_ms", 2999, 3001),
-        ("partition:clients@n1+n2+n3", "dropped", 1, 100),
-        ("loss:all:share=100%", "percent", 100, 100),
-        ("reorder:share=20%", "percent", 12, 28),
-        ("bandwidth:all:rate=8kbit", "kbit_per_s", 4, 10),
-        ("disk:delay=200ms:files=*log*", "sync_ms", 200, 202),
-        ("disk:delay=10m:for=2s", "lasted_ms", 1999, 2001),
-        ("partition:for=2500ms", "lasted_ms", 2499, 2501),
-        ("kill:all:for=100ms", "lasted_ms", 99, 101),
-    ],
+    every(
+        2,
+        [
+            ("slow:all:delay=2s", "delay_ms", 1999, 2001),
+            ("slow:clients:delay=3s", "delay_ms", 2999, 3001),
+            ("partition:clients@n1+n2+n3", "dropped", 1, 100),
+            ("loss:all:share=100%", "percent", 100, 100),
+            ("reorder:share=20%", "percent", 12, 28),
+            ("bandwidth:all:rate=8kbit", "kbit_per_s", 4, 10),
+            ("disk:delay=200ms:files=*log*", "sync_ms", 200, 202),
+            ("disk:delay=10m:for=2s", "lasted_ms", 1999, 2001),
+            ("partition:for=2500ms", "lasted_ms", 2499, 2501),
+            ("kill:all:for=100ms", "lasted_ms", 99, 101),
+        ],
+    ),
 )
 def test_the_proof_measures_the_value_and_a_correct_system_passes(
     fault, figure, least, most, tmp_path

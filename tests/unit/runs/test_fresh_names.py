@@ -17,6 +17,7 @@ from harness.core.plan import RunSpec
 from harness.runs.plan import plugins
 from harness.runs.plan.system import System
 from harness.store.upgrade.plans import todays_plan
+from tests.support.marks import every
 
 SHORT = {"runtime": "none", "time_limit": 0.2, "concurrency": 2, "recovery_timeout": 0.1}
 NUMBERS = count(1)
@@ -84,7 +85,7 @@ def mark_of(names):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workload", plugins.found("workloads"))
+@pytest.mark.parametrize("workload", every(4, plugins.found("workloads")))
 def test_the_probes_the_load_and_the_final_reads_use_fresh_names(workload, tmp_path):
     Recorder.names = []
     harness.run(client=Recorder, workload=workload, out=tmp_path, **SHORT)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.marks import every
 from tests.unit.runs.home_made import (
     HOME_MADE,
     as_csv,
@@ -54,7 +55,7 @@ def verdict(tmp_path):
     return lambda text: check(tmp_path, text)["exit_code"]
 
 
-@pytest.mark.parametrize(("good", "bad"), CODES, ids=str)
+@pytest.mark.parametrize(("good", "bad"), every(4, CODES), ids=str)
 def test_a_field_with_any_name_may_be_the_outcome(tmp_path, verdict, good, bad):
     for write, steps in ((as_csv, STALE), (as_json, STALE), (as_csv, EMPTY)):
         text = write(records(steps, zzz=[good, bad, good, good]))

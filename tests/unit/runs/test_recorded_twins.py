@@ -251,7 +251,7 @@ def test_replicas_are_shown_where_they_differ(checked):
     assert "[10 12 13" in ending([10, *range(12, 50)]).ending.sentence
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_no_verdict_depends_on_the_seed_of_hashes(tmp_path):
     keys = json.dumps([*range(20)], separators=(",", ":"))
     kafka = [f'send [["send","{key}",1]] >[["send","{key}",[0,1]]]' for key in range(20)]

@@ -3,6 +3,8 @@
 from contextlib import closing
 from dataclasses import replace
 
+import pytest
+
 from harness.core.errors import HarnessError
 from harness.core.verdict import ExitCode
 from harness.series import small_runs
@@ -15,6 +17,7 @@ from tests.cli.commands import harness
 OPTIONS = "--runtime=sim --nodes=3 --bug=local-read-follower --rate=400 --seed=1 --time-limit=4"
 
 
+@pytest.mark.soak
 def test_a_walk_is_reduced_although_another_run_was_first_and_quickest(tmp_path, monkeypatch):
     out, records, reduced = tmp_path / "runs", [], []
     for nemesis in "none", "walk":
