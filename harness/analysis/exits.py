@@ -189,7 +189,7 @@ RULES: Sequence[tuple[Callable[[Exited, Setting], bool], str]] = (
     (lambda exited, _: exited.gave_up, UNEXPLAINED),
     (lambda exited, setting: setting.may_be_job and exited.exit_code == 0, UNEXPLAINED),
     (lambda exited, _: exited.has_crashed, CRASH),
-    (lambda _, setting: setting.may_be_cut_off or setting.doubtful, UNEXPLAINED),
+    (lambda _, setting: setting.may_be_cut_off or setting.is_doubtful, UNEXPLAINED),
     (lambda exited, setting: setting.was_disturbed and not exited.has_failed, UNEXPLAINED),
 )
 """The first rule that applies decides. Any other exit is a crash."""

@@ -111,11 +111,11 @@ class ProgramPool:
         waited_s = time.monotonic() - process.last_s
         # Refusals are usual while a server is down, and a new process would get them, too.
         is_lasting = process.last_s - process.failing_since_s > 2 * (process.start_s or 0)
-        is_stuck = process.failures >= MOST_FAILURES and (process.doubtful or is_lasting)
+        is_stuck = process.failures >= MOST_FAILURES and (process.is_doubtful or is_lasting)
         if process.has_ended or is_stuck:
             return True
         if process.idle.is_set():
-            return process.doubtful and process.may_be_connected()
+            return process.is_doubtful and process.may_be_connected()
         if process.start_s is None:
             return waited_s > START_S
         return waited_s > self._options.operation_timeout_s + min(
@@ -143,4 +143,4 @@ class ProgramPool:
 
 
 def _is_closing(process: ProgramProcess) -> bool:
-    return process.doubtful and time.monotonic() - process.last_s < CLOSE_S
+    return process.is_doubtful and time.monotonic() - process.last_s < CLOSE_S
