@@ -35,6 +35,7 @@ from tests.cli.commands import (
 )
 from tests.compose.compose_files import docker, remove_built_images
 from tests.programs.example_store import STORE
+from tests.support.marks import every
 from tests.support.rates import at_rate
 
 pytestmark = pytest.mark.slow
@@ -204,7 +205,7 @@ def test_exit_codes_of_a_step(tmp_path: Path, failed, script, option, code) -> N
     assert harness("bisect", failed, option, cwd=tmp_path).returncode == code
 
 
-@pytest.mark.parametrize("kind", ["phantom element", "G2-item"])
+@pytest.mark.parametrize("kind", every(2, ["phantom element", "G2-item"]))
 def test_another_violation_is_no_result(tmp_path: Path, failed, kind: str) -> None:
     (tmp_path / "shop.py").write_text(BUGGY)
     plan = load_run(Path(failed)).plan

@@ -51,6 +51,7 @@ def test_a_suite_repeats_a_run_without_a_verdict_and_fails_if_a_doubt_stays(
     assert ("harness accept" in done.stdout) is (code is ExitCode.UNKNOWN)
 
 
+@pytest.mark.soak
 def test_a_bare_suite_finds_a_raft_that_never_syncs(tmp_path):
     options = "--bug=log-not-fsynced", "--time-limit=6", "--rate=30", "--fail-fast", "--no-shrink"
     assert commands.harness("suite", *SIM, *options, cwd=tmp_path).returncode == 1
@@ -89,6 +90,7 @@ class Shop:
 """
 
 
+@pytest.mark.soak
 def test_a_suite_does_not_pass_if_one_of_its_runs_loses_all_orders(tmp_path):
     Path(tmp_path, "shop.py").write_text(SHOP)
     options = "--runtime=none --nodes=127.0.0.1 --time-limit=0.5 --recovery-timeout=1"

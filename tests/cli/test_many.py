@@ -13,6 +13,7 @@ from harness.cli.meter import Meter
 from harness.store import digest, load_run
 from tests.cli.commands import harness, harness_process, last_json, start, until
 from tests.support.audit import TOKEN, processes
+from tests.support.marks import every
 
 pytestmark = pytest.mark.slow
 
@@ -114,10 +115,13 @@ def test_keep_going_runs_to_the_end_and_reports_when_the_violation_was_found(
 
 @pytest.mark.parametrize(
     ("arguments", "ending"),
-    [
-        ((*QUICK, "--test-count", "900"), signal.SIGTERM),
-        ((*ZOO, "--bug", "1"), signal.SIGKILL),
-    ],
+    every(
+        2,
+        [
+            ((*QUICK, "--test-count", "900"), signal.SIGTERM),
+            ((*ZOO, "--bug", "1"), signal.SIGKILL),
+        ],
+    ),
 )
 def test_a_command_that_is_ended_leaves_no_process(
     arguments: tuple[str, ...],

@@ -14,6 +14,7 @@ from harness.series import job
 from harness.store import load_run
 from harness.target.adapters.custom.client_errors import CLIENT_LOG, ClientErrors
 from tests.support.load import without_live_check, without_report
+from tests.support.marks import every
 
 PLUGIN = """\
 from harness.core.operations import Call
@@ -116,7 +117,9 @@ def test_a_fault_a_follower_or_a_driver_is_no_mistake(tmp_path, method, working,
 
 
 @pytest.mark.parametrize("size", [("--test-count", "50"), ("--budget", "20m")])
-@pytest.mark.parametrize(("read", "code", "error"), [("None", 4, "denied"), ("valeu", 2, "valeu")])
+@pytest.mark.parametrize(
+    ("read", "code", "error"), every(2, [("None", 4, "denied"), ("valeu", 2, "valeu")])
+)
 @without_live_check()
 @without_report()
 def test_a_suite_stops_if_its_client_never_succeeds(tmp_path, capsys, size, read, code, error):

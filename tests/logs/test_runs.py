@@ -10,7 +10,7 @@ import pytest
 from harness.store import load_evidence
 from tests.cli.commands import harness, last_json, need
 from tests.support.load import load_until_written, overload_ignored, without_report
-from tests.support.marks import in_soak
+from tests.support.marks import every, in_soak
 from tests.support.packages import need_file
 from tests.systems.examples import run
 
@@ -46,7 +46,7 @@ def test_servers_in_netns(client: str, bug: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("bug", ["", in_soak("drops")])
-@pytest.mark.parametrize("workload", ["kafka", "txn-list-append", "txn-rw-register"])
+@pytest.mark.parametrize("workload", every(3, ["kafka", "txn-list-append", "txn-rw-register"]))
 @without_report()
 def test_maelstrom(workload: str, bug: str, tmp_path: Path) -> None:
     with overload_ignored() if bug else nullcontext():  # Dropped records never arrive.

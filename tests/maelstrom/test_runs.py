@@ -21,6 +21,7 @@ from tests.support.load import (
     overload_ignored,
     without_report,
 )
+from tests.support.marks import every
 
 pytestmark = pytest.mark.slow
 
@@ -70,6 +71,7 @@ def test_a_broadcast_without_retries_loses_messages(
     assert "acknowledged additions are missing at some nodes" in output
 
 
+@pytest.mark.soak
 @without_report()
 def test_a_store_on_a_linearizable_service_passes(tmp_path: Path) -> None:
     need_node_js()
@@ -94,12 +96,15 @@ def test_ids_of_several_nodes(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("fault", "verdict", "words"),
-    [
-        ("pass", "valid", "nothing wrong"),
-        ("body['echo'] += '!'", "invalid", 'but the answer was "Please echo 4!"'),
-        ("raise KeyError('four')", "invalid", "KeyError: 'four'"),
-        ("print('got four')", "invalid", "Standard output is only for messages"),
-    ],
+    every(
+        2,
+        [
+            ("pass", "valid", "nothing wrong"),
+            ("body['echo'] += '!'", "invalid", 'but the answer was "Please echo 4!"'),
+            ("raise KeyError('four')", "invalid", "KeyError: 'four'"),
+            ("print('got four')", "invalid", "Standard output is only for messages"),
+        ],
+    ),
 )
 @without_report()
 def test_violations_of_the_protocol_are_blamed_on_the_node(

@@ -18,6 +18,7 @@ from benchmarks.checker.rows import Row
 from harness.core.operations import History
 from harness.core.verdict import Verdict
 from harness.store import read_history
+from tests.support.marks import every
 
 pytestmark = pytest.mark.slow
 
@@ -28,7 +29,7 @@ def small(name: str) -> Sample:
     return next(sample for sample in samples if sample.shape.clients <= 4)
 
 
-@pytest.mark.parametrize("name", FAMILIES)
+@pytest.mark.parametrize("name", every(3, FAMILIES))
 def test_one_changed_answer_makes_a_history_fail(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -73,6 +74,7 @@ def test_a_history_that_only_the_peer_decides_is_listed_and_lowers_the_median() 
     assert lines[-1] == "  - cas · seed 1 · 10 · passing"
 
 
+@pytest.mark.soak
 def test_a_wrong_verdict_of_a_peer_fails_the_benchmark(capsys: pytest.CaptureFixture[str]) -> None:
     options = ["--family", "unique", "--size", "200", "--limit", "60"]
     assert main([*options, "--porcupine", "sh -c 'echo true 0.5'"]) == 1

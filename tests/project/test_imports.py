@@ -15,6 +15,7 @@ import pytest
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.plugins import feature
+from tests.support.marks import every
 
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -95,7 +96,9 @@ def test_checking_a_file_loads_no_slow_library(tmp_path: Path) -> None:
     assert {"asyncio", "jinja2", "networkx", "rich", "harness.engine"}.isdisjoint(loaded)
 
 
-@pytest.mark.parametrize("command", ["list models", "run --help", "suite --help", "report --help"])
+@pytest.mark.parametrize(
+    "command", every(2, ["list models", "run --help", "suite --help", "report --help"])
+)
 def test_a_command_that_checks_nothing_loads_no_numpy(command: str) -> None:
     code = "import sys; from harness.cli import main; print(main(sys.argv[1:]), *sys.modules)"
     printed = subprocess.check_output([sys.executable, "-c", code, *command.split()], text=True)

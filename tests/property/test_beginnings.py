@@ -19,6 +19,7 @@ from harness.checker.search.engines import ENGINES
 from harness.core.operations import History, Operation, Outcome
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, judge
+from tests.support.marks import every
 from tests.support.properties import randoms
 
 pytestmark = pytest.mark.slow
@@ -128,7 +129,7 @@ def difference(
 
 @pytest.mark.parametrize(
     ("name", "subject", "initial_states", "all_states"),
-    CASES,
+    every(2, CASES),
     ids=[f"{place}-{case[0]}" for place, case in enumerate(CASES)],
 )
 @given(rng=randoms)

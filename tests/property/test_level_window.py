@@ -49,6 +49,7 @@ def test_an_excerpt_violates_only_levels_of_the_whole_history(
     assert min(seen[True, True], seen[True, False], seen[False, False]) > 20
 
 
+@pytest.mark.soak
 def test_a_window_satisfies_only_levels_of_the_whole_history(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

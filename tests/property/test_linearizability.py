@@ -24,6 +24,7 @@ from tests.oracles.fuzz_checker import (
     successors,
     undeclared,
 )
+from tests.support.marks import every
 from tests.support.properties import FEW_EXAMPLES, ONLY_VIOLATIONS, randoms
 
 pytestmark = pytest.mark.slow
@@ -56,7 +57,7 @@ def test_a_stale_read_is_explained_without_an_impossible_read_before_it() -> Non
     assert disagreement(history, model) is None
 
 
-@pytest.mark.parametrize("subject", ALL, ids=NAMES)
+@pytest.mark.parametrize("subject", every(3, ALL), ids=NAMES)
 @FEW_EXAMPLES
 @given(rng=randoms)
 def test_verdicts_do_not_depend_on_declarations(subject: CallGenerator, rng: random.Random) -> None:

@@ -85,6 +85,7 @@ def test_a_proof_for_any_initial_state_holds_for_each_one():
     assert proven > 20
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("count", [250, pytest.param(20_000, marks=pytest.mark.soak)])
 def test_all_engines_agree(count):
     verdicts = Counter(map(is_linearizable, range(count)))

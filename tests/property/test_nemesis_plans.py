@@ -194,7 +194,7 @@ json.dump(everything(), sys.stdout)
 """
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_same_seed_gives_the_same_plan_under_any_hash_seed() -> None:
     outputs = set()
     for hash_seed in ("0", "4242"):

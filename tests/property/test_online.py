@@ -20,6 +20,7 @@ from harness.core.operations import Complete, Completion, Event, History, Invoke
 from harness.core.protocols import Limits
 from harness.core.verdict import Verdict
 from tests.oracles.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, undeclared
+from tests.support.marks import every
 from tests.support.pairing import pair
 from tests.support.properties import randoms
 
@@ -104,7 +105,7 @@ def returns(event: Event) -> bool:
     return isinstance(event, Complete) and event.completion.outcome is not Outcome.INFO
 
 
-@pytest.mark.parametrize("subject", ALL, ids=NAMES)
+@pytest.mark.parametrize("subject", every(5, ALL), ids=NAMES)
 @given(rng=randoms)
 def test_after_every_event_the_result_is_that_of_the_full_check(
     subject: CallGenerator, rng: random.Random

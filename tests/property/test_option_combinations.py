@@ -115,7 +115,7 @@ def test_options_of_run(tmp_path: Path) -> None:
     assert_no_internal_error(run_arguments, CASES, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_options_of_check(tmp_path: Path) -> None:
     store_run(tmp_path, "--workload register")
     store_run(tmp_path, "--workload list-append --bug reads-unchecked")

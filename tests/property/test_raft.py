@@ -31,6 +31,7 @@ def first_breach(bug: str, seeds: range, *, members: bool = False) -> str:
     return "none"
 
 
+@pytest.mark.soak
 def test_members_change_and_lose_their_disks() -> None:
     acknowledged = configurations = lost = 0
     for seed in range(9):
@@ -80,6 +81,7 @@ def test_bugs_are_found(bug: str, expected: str, first: int) -> None:
     assert first_breach(bug, range(first, first + 200)) in expected.split()
 
 
+@pytest.mark.soak
 def test_snapshots_in_many_pieces() -> None:
     installed = acknowledged = 0
     for seed in range(6):
@@ -94,6 +96,7 @@ def test_snapshots_in_many_pieces() -> None:
     assert acknowledged > 100, "the cluster made no progress, so nothing was tested"
 
 
+@pytest.mark.soak
 def test_events_do_not_depend_on_the_hash_seed() -> None:
     program = (
         "import hashlib\n"

@@ -53,6 +53,7 @@ from harness.store.run import save_judgement
 from tests.oracles import faulty_histories
 from tests.oracles.faulty_histories import WITHOUT_MODEL
 from tests.support.edn_writer import to_edn
+from tests.support.marks import every
 from tests.unit.reports import records
 
 pytestmark = pytest.mark.slow
@@ -64,7 +65,7 @@ PROMISES = option_of(FIELDS["--promise"]).choices
 DATABASES = ("", "postgresql://db/test", "mysql://db/test", "mariadb://db/test", "sqlite:///t.db")
 
 
-@pytest.mark.parametrize("model", SHARES)
+@pytest.mark.parametrize("model", every(4, SHARES))
 def test_every_view_shows_the_whole_verdict(model: str, tmp_path: Path) -> None:
     @seed(f"{model}/{SEED}")
     @settings(

@@ -25,6 +25,6 @@ def every(step, cases):
     A case is one value, or a tuple of values.
     """
     return [
-        case if place % step == 0 else in_soak(*(case if isinstance(case, tuple) else [case]))
+        case if place % step == 0 else in_soak(*(case if type(case) is tuple else [case]))
         for place, case in enumerate(cases)
     ]

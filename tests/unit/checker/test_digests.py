@@ -13,7 +13,6 @@ import pytest
 
 from benchmarks.checker import things
 from benchmarks.checker.clients import Clients, Thing, history
-from tests.support.marks import every
 from harness.checker import check
 from harness.checker.anomalies.losses import KINDS
 from harness.checker.checks import endings
@@ -96,7 +95,7 @@ def test_the_ending_shows_the_losses_of_the_whole_history(model, seeds=range(40)
     assert kinds
 
 
-@pytest.mark.parametrize("model", every(2, THINGS))
+@pytest.mark.parametrize("model", THINGS)
 def test_a_digest_gives_the_same_finding(model, seeds=range(8)):
     def findings(one):
         found = check(one, model, levels="unless lost").anomalies

@@ -9,7 +9,6 @@ from unittest.mock import patch
 import pytest
 
 from benchmarks.checker.families import Sample
-from tests.support.marks import every
 from harness.checker import check, parse_model
 from harness.checker.anomalies import writes
 from harness.checker.checks.consistency import LinearizabilityCheck
@@ -26,7 +25,7 @@ def findings(history):
     return result.anomalies, [(it.kind, it.culprit, it.at_ns, it.legal) for it in result.anomalies]
 
 
-@pytest.mark.parametrize("seed", every(2, [*range(14), 60, 695]))
+@pytest.mark.parametrize("seed", [*range(14), 60, 695])
 def test_an_excerpt_gives_the_same_findings(seed):
     history = long_history(random.Random(seed))
     _, found = findings(history)
