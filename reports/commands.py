@@ -81,7 +81,7 @@ def _offered(record: RunRecord) -> dict[str, Command]:
     plan = record.plan
     # The link `latest` will lead to another run when the reader uses the command.
     folder = record.folder.resolve() if plan and record.folder.is_symlink() else record.folder
-    found = {}
+    found: dict[str, Command] = {}
     if plan is not None:
         promise = record.check_options.get("--promise", plan.spec.promise)
         plan = replace(plan, spec=replace(plan.spec, promise=promise))

@@ -178,7 +178,8 @@ class FaultRecord:
 
     def timed(self, spans: Iterable[EffectSpan]) -> tuple[EffectSpan, ...]:
         """Gives effects this fault's times where they have none, and adds those of its proof."""
-        found, began_ns = list(spans), self.asked_ns if self.began_ns is None else self.began_ns
+        found = list(spans)
+        began_ns = self.asked_ns if self.began_ns is None else self.began_ns
         first_ns = min([began_ns, *(it.start_ns for it in found if it.start_ns)])
         ends = dict.fromkeys(UNTIL_UNDONE, self.ended_ns if self.healed.holds else None)
         ends |= dict.fromkeys(DATA_LOSS)

@@ -141,14 +141,17 @@ def with_errors(
     """Cases that repeat a life of the recording, and fail one operation in one of its parts."""
     chosen = {position for first, last in parts for position in range(first, last + 1)}
     first = 0 if recorded.parent else parts[0][0]
-    steps, seen = tuple(step for _, step in recorded.steps), Counter[tuple[int, str]]()
+    steps = tuple(step for _, step in recorded.steps)
+    seen = Counter[tuple[int, str]]()
     starts = CrashState(first), CrashState(recorded.ready_position())
     for position, change in enumerate(recorded.files[first:], first):
         if change.is_mapped:
             continue
-        point, step = recorded.point(position), recorded.step_at(position)
+        point = recorded.point(position)
+        step = recorded.step_at(position)
         state = recorded.life.state if recorded.parent else starts[step > 0]
-        for how in ERRORS.get(change.verb, ()) if position in chosen else ():
+        errors = ERRORS.get(change.verb, ()) if position in chosen else ()
+        for how in errors:
             # A later compaction or shutdown can hide the harm of an error, but can also cause it.
             short = steps if steps[step] in (LISTEN, STOP) else (*steps[: step + 1], WRITE, WRITE)
             error = DiskError(change.name, seen[step, change.name], how, step)

@@ -78,13 +78,18 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
     """The outline of a case that has failed, with its explanation and its files."""
     if not last.parent:
         return replace(outline(last), diagnosis=diagnosis)
-    disk, node = servers.disk, last.node
-    incidents, advice = list[Incident](), list[str]()
+    disk = servers.disk
+    node = last.node
+    incidents = list[Incident]()
+    advice = list[str]()
     restarts: list[str] = []
     files: dict[int, FileOperation] = {}
-    kinds, cut_off, undone = {KILL}, list[FileOperation](), list[FileOperation]()
+    kinds = {KILL}
+    cut_off = list[FileOperation]()
+    undone = list[FileOperation]()
     for before, life in pairwise(last.lineage()):
-        plan, state = life.life, before.in_log(life.life.state)
+        plan = life.life
+        state = before.in_log(life.life.state)
         files |= enumerate(before.files[: before.position_of(plan.state) + 1], before.offset)
         is_idle = plan.is_plain or not state.position
         if not plan.error and (life is last or incidents or not is_idle):
@@ -205,10 +210,11 @@ def _crash(
     did = "was shut down" if life.is_orderly else did
     sentence = f"{life.node} {did} {when}."
     harmed = [index for index, fate in sorted(fates.items()) if fate != "kept"]
-    for fate in ("lost", "partly kept", "kept") if harmed else ():
-        hit = [change_words(files[index]) for index in sorted(fates) if fates[index] == fate]
-        more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
-        sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
+    if harmed:
+        for fate in ("lost", "partly kept", "kept"):
+            hit = [change_words(files[index]) for index in sorted(fates) if fates[index] == fate]
+            more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
+            sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
     if life.life.moment:
         first = joined(tuple(sorted((life.node, *life.peers[: len(life.logs) // 2]))), "and")
         sentence = (

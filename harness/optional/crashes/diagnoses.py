@@ -64,7 +64,8 @@ class Site(NamedTuple):
     @property
     def kind(self) -> Undone:
         """Its patterns may have a ``?`` for each random letter."""
-        change, path = self.change, self.synced_path
+        change = self.change
+        path = self.synced_path
         file = change.name.partition(" ")[2]
         if change.verb not in OF_FOLDERS:
             return Undone(change.verb, file)
@@ -101,8 +102,11 @@ def added_sync(kind: Undone) -> str:
 
 def unsynced(kind: Undone) -> Diagnosis:
     """A sync after each operation of this kind removes the failure."""
-    file, folder, sync = _general(kind.file), _general(kind.folder), added_sync(kind)
-    target, operation = folder_words(folder) if folder else file_words(file), _noun(kind.verb, file)
+    file = _general(kind.file)
+    folder = _general(kind.folder)
+    sync = added_sync(kind)
+    target = folder_words(folder) if folder else file_words(file)
+    operation = _noun(kind.verb, file)
     title = f"a missing sync of {target}"
     if not folder and kind.verb != "write":
         title += f" after {operation}"
@@ -120,7 +124,8 @@ def unsynced(kind: Undone) -> Diagnosis:
 
 def missing_sync(site: Site, crash_position: int) -> Diagnosis:
     """A sync after each operation like that of ``site`` removes the failure."""
-    change, target = site.change, site.synced_words()
+    change = site.change
+    target = site.synced_words()
     deadline = _deadline(site, crash_position)
     if change.is_mapped:
         words = (
@@ -162,7 +167,8 @@ def _near_miss(site: Site) -> str:
     for after in life.files[position + 1 : position + 2]:
         if (after.verb, after.pattern) == ("sync", site.synced_pattern) and after.path != path:
             return f", because the sync went to {after.path}"
-    for before in life.files[position - 1 : position] if position else ():
+    if 0 < position <= len(life.files):
+        before = life.files[position - 1]
         is_same_call = not life.answers_between(position, position)
         if (before.verb, before.path) == ("sync", path) and is_same_call:
             return ", because the sync came too early"
@@ -191,7 +197,8 @@ def never_syncs(sites: Sequence[Site]) -> Diagnosis:
 
 def incomplete_write(site: Site, *, shows_later: bool) -> Diagnosis:
     """The server survives this write if it is complete or absent, but not a part of it."""
-    path, pattern = site.change.path, site.change.pattern
+    path = site.change.path
+    pattern = site.change.pattern
     advice = "Let the recovery detect and undo this, or write a copy and rename it."
     if shows_later:
         advice = (
@@ -208,7 +215,8 @@ def incomplete_write(site: Site, *, shows_later: bool) -> Diagnosis:
 
 def not_atomic(first: Site, last: FileOperation | None) -> Diagnosis:
     """A crash is harmless before ``first``, and after ``last`` if that is known."""
-    change, pattern = first.change, first.change.pattern
+    change = first.change
+    pattern = first.change.pattern
     span = f"between {noun(change)} and {noun(last)}" if last else f"after {noun(change)}"
     words = (
         f"A kill {span}, during {first.phase}, leaves files that the recovery does not handle. "
@@ -235,22 +243,26 @@ def early_answer(following: FileOperation | None) -> Diagnosis:
 
 def mishandled_error(site: Site, how: str) -> Diagnosis:
     """A crash at this error is harmless, so the server's reaction does the harm."""
-    change, pattern = site.change, site.change.pattern
+    change = site.change
+    pattern = site.change.pattern
     target = folder_words(pattern) if pattern == "." else file_words(pattern)
     if how == "short":
-        title, key = f"a short write to {target} is not completed", f"complete writes to {pattern}"
+        title = f"a short write to {target} is not completed"
+        key = f"complete writes to {pattern}"
         words = (
             f"During {site.phase}, {noun(change)} wrote only a part, and the server did not write "
             "the rest. Check the number of written bytes."
         )
     elif change.verb == "read":
-        title, key = f"a read error of {target} is mishandled", f"stop at read errors of {pattern}"
+        title = f"a read error of {target} is mishandled"
+        key = f"stop at read errors of {pattern}"
         words = (
             f"During {site.phase}, {noun(change)} failed, and the server continued without this "
             "data. Fail the call, or exit."
         )
     else:
-        title, key = f"a disk error of {target} is mishandled", f"stop at errors of {pattern}"
+        title = f"a disk error of {target} is mishandled"
+        key = f"stop at errors of {pattern}"
         words = (
             f"During {site.phase}, {noun(change)} failed, and the server's reaction did the harm. "
             "After this error, acknowledge no more writes until the files are recovered, or exit."

@@ -27,9 +27,13 @@ async def live(
 
 async def rewind(servers: Servers, parent: Timeline, life: Life) -> None:
     """Gives the disks the files with which a life begins."""
-    disk, state, cut_ns = servers.disk, parent.in_log(life.state), parent.crash_time(life)
+    disk = servers.disk
+    state = parent.in_log(life.state)
+    cut_ns = parent.crash_time(life)
     await disk.return_to(parent.node, parent.log, state, life.synced, is_early=life.is_early)
-    for peer in () if life.is_alone else map(parent.of, parent.peers):
+    if life.is_alone:
+        return
+    for peer in map(parent.of, parent.peers):
         state = CrashState(peer.position_at(cut_ns), life.state.kind if life.moment else KILL)
         await disk.return_to(peer.node, peer.log, peer.in_log(state))
 
@@ -56,7 +60,8 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
 async def save_logs(servers: Servers, timeline: Timeline) -> SavedLog:
     """Keeps the file operations of a life that has ended. Returns the victim's log."""
     for node in (*(() if timeline.life.is_alone else timeline.peers), timeline.node):
-        asked_ns, offset = timeline.now(), timeline.logs[node].offset
+        asked_ns = timeline.now()
+        offset = timeline.logs[node].offset
         saved = await servers.disk.save_log(node, timeline.log, offset)
         timeline.ended_ns = timeline.now()
         timeline.logs[node] = DiskLog(offset, renamed(saved.operations, servers.templates))

@@ -73,10 +73,12 @@ def store_search(
 
     Each further finding becomes a run in ``findings/``, which ``judge`` checks.
     """
-    tally, done.searched_ns = runner.tally(), runner.ended_ns
+    tally = runner.tally()
+    done.searched_ns = runner.ended_ns
     for unexamined in tally.all_unexamined:  # The other findings may all be accepted.
         tally.keep(unexamined)
-    findings, listed = tally.listed(), list[dict[str, object]]()
+    findings = tally.listed()
+    listed = list[dict[str, object]]()
     for number, (finding, states) in enumerate(findings, 1):
         path = f"findings/{number}" if listed else ""
         sentence = finding.failure.reason if finding.failure else ""
@@ -132,7 +134,8 @@ def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording
             replace_file(folder.path / timeline.crash.data_file(node), data, private=True)
         if runner.script:
             replace_file(folder.path / START_FILE, runner.script.encode())
-    done.origin_ns, done.duration_ns = timeline.origin_ns, timeline.ended_ns
+    done.origin_ns = timeline.origin_ns
+    done.duration_ns = timeline.ended_ns
     done.rehearsal = runner.search.servers.rehearsal if runner.search else ()
     if timeline.failure and timeline.failure.checker in (LIVENESS, ASSERTIONS):
         folder(Measured(timeline.failure))
@@ -177,7 +180,8 @@ def _summary(
 ) -> CheckResult:
     """A search that a suite has chosen need not reach most points, because later ones continue."""
     reason = _progress(tally, is_cluster=is_cluster)
-    remarks, undecided = [*tally.remarks], len(tally.undecided)
+    remarks = [*tally.remarks]
+    undecided = len(tally.undecided)
     if tally.only_kills:
         remarks.append("The system never syncs, so the search continued without power losses.")
     elif tally.skipped:

@@ -55,7 +55,10 @@ class Servers:
         disks = getattr(cluster, "disks", None)
         if not isinstance(disks, RecordsFiles):
             raise EnvironmentFailure("the disks of these nodes cannot record file operations")
-        self.run, self.cluster, self.nodes, self.disk = run, cluster, cluster.nodes, disks
+        self.run = run
+        self.cluster = cluster
+        self.nodes = cluster.nodes
+        self.disk = disks
         self.checkers = [*map(plugins.checker, run.checkers)]
         self.rehearsal: Sequence[Sequence[Operation]] = ()
         self.first_position = 0
@@ -80,7 +83,8 @@ class Servers:
         self.remarks: list[str] = []
         self.reports: dict[str, str] = {}
         self._fresh = fresh
-        self._logged, self._trouble = dict.fromkeys(self.nodes, 0), DiskTrouble()
+        self._logged = dict.fromkeys(self.nodes, 0)
+        self._trouble = DiskTrouble()
 
     @property
     def are_cluster(self) -> bool:
@@ -119,11 +123,12 @@ class Servers:
         if await self._fresh.take_over(self._fresh.readiness(limit_s)):
             self.stuck_clients = "the server serves only fresh clients, so the driver got stuck"
             watch = ClientWatch.current()
-            for blockage in watch.blockages()[:1] if watch else ():
-                self.stuck_clients += f": {blockage}"
+            if watch and (blockages := watch.blockages()):
+                self.stuck_clients += f": {blockages[0]}"
 
     def new_output(self, node: str) -> list[str]:
         """The lines that a server has logged since the last call."""
         log = self.cluster.home(node) / LOG
-        before, self._logged[node] = self._logged[node], log_size(log)
+        before = self._logged[node]
+        self._logged[node] = log_size(log)
         return lines_since(log, before) if self._logged[node] != before else []

@@ -71,9 +71,11 @@ class SqlTarget(CustomTarget):
         database = Database(options, Variety((self._table.table,)), self._client)
         if options.sql:
             url = Url.parse(options.sql)
-            self.library, self.package = url.dialect.driver, url.dialect.package
+            self.library = url.dialect.driver
+            self.package = url.dialect.package
             if not options.host:
-                database.main, database.per_node = self._client_of(url), url.depends_on_node
+                database.main = self._client_of(url)
+                database.per_node = url.depends_on_node
         if options.sql_replica:
             database.replica = self._client_of(Url.parse(options.sql_replica))
         self._database = database
@@ -138,7 +140,8 @@ class SqlTarget(CustomTarget):
         Raises:
             EnvironmentFailure: another run uses the database.
         """
-        node, timeout_s = called_nodes(cluster)[0], self._options.operation_timeout_s
+        node = called_nodes(cluster)[0]
+        timeout_s = self._options.operation_timeout_s
         return locked(partial(SqlClient, self._database, cluster, node), node, timeout_s)
 
     async def release_resources(self, cluster: Cluster) -> None:
@@ -163,7 +166,8 @@ class SqlTarget(CustomTarget):
         Raises:
             UsageError: the server rejects the login, or does not run the level.
         """
-        clock, accepted = asyncio.get_running_loop().time, asyncio.get_running_loop().time()
+        clock = asyncio.get_running_loop().time
+        accepted = asyncio.get_running_loop().time()
         is_running = cluster.runtime == "none"
 
         async def problem() -> str:
@@ -286,7 +290,8 @@ class SqlTarget(CustomTarget):
 
     async def _check_level(self, session: Session) -> None:
         """Makes sure that a transaction has the level that was asked for."""
-        dialect, level = session.dialect, self._database.level_at(session)
+        dialect = session.dialect
+        level = self._database.level_at(session)
         named = dialect_of_url(self._options.sql) if self._options.sql else dialect
         is_misjudged = self._options.promise == named.promise(level) != dialect.promise(level)
         if named is not dialect and (is_misjudged or level not in dialect.levels):
