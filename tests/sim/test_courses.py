@@ -9,6 +9,7 @@ from harness.debug.wanted import Judged, Shown, wanted_of
 from harness.nemesis.walk.steps import CrashInWrites, Flood, Heal, Miss, Remove, Stop
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
+from tests.support.marks import every
 from tests.support.walks import hop, numbered, walked
 
 OPTIONS = {"rate": 30, "recovery_timeout": 3}
@@ -38,11 +39,14 @@ def test_a_later_failover_does_not_count(failed, tmp_path):
 
 @pytest.mark.parametrize(
     ("step", "shortfall"),
-    [
-        (CrashInWrites(nodes=(1,), way="kill", point=10**6, writers=1), "its crash point"),
-        (Flood(writes=10**6), "too few writes"),
-        (Miss(nodes=(5,), way="hold"), "its situation had not arisen"),
-    ],
+    every(
+        3,
+        [
+            (CrashInWrites(nodes=(1,), way="kill", point=10**6, writers=1), "its crash point"),
+            (Flood(writes=10**6), "too few writes"),
+            (Miss(nodes=(5,), way="hold"), "its situation had not arisen"),
+        ],
+    ),
 )
 def test_a_step_that_misses_its_aim_is_named(failed, tmp_path, step, shortfall):
     judged = again(failed, tmp_path, [*STEPS[:2], step, Heal()])

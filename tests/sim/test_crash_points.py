@@ -124,7 +124,7 @@ def test_a_repetition_aims_at_the_same_points(tmp_path):
     assert now <= before and len(now) > len(before) * 0.7
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_slow_server_serves_between_its_crashes(tmp_path, monkeypatch):
     start, tasks = SimProcesses.start, []
 

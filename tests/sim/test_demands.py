@@ -23,6 +23,7 @@ from harness.suite_results.checklist import counts_of
 from harness.target.adapters.raft import RaftTarget
 from harness.target.raft.core import Raft
 from tests.support import walks
+from tests.support.marks import every
 from tests.support.walks import CIRCLE, hop
 from tests.unit.checker.service_evidence import judged
 
@@ -162,7 +163,7 @@ REPEATED = {
 """The calls that succeed, and the steps. A compaction has two, and two transfers make a round."""
 
 
-@pytest.mark.parametrize("method", REPEATED)
+@pytest.mark.parametrize("method", every(3, REPEATED))
 def test_a_request_that_has_worked_must_work_again(tmp_path, monkeypatch, method):
     calls, steps = REPEATED[method]
     refuse_after(monkeypatch, method, calls)
@@ -218,6 +219,7 @@ def test_another_node_or_a_cluster_that_is_not_healed_may_refuse_until_the_end(
     assert record.ending.exit_code is ExitCode.VIOLATION
 
 
+@pytest.mark.soak
 def test_a_walk_first_tries_the_methods_that_its_suite_has_not_tried(tmp_path):
     run = prepare_again(walks.planned(rate=30))
     first = run_quietly(run, tmp_path)

@@ -15,6 +15,7 @@ from harness.engine.faults.failovers import FAILOVER, HOLD_NS
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
+from tests.support.marks import every
 
 pytestmark = pytest.mark.slow
 
@@ -44,7 +45,7 @@ def writes_during(record, fault):
     ]
 
 
-@pytest.mark.parametrize("nemesis", ["kill:leader", "partition:leader", "pause:leader"])
+@pytest.mark.parametrize("nemesis", every(3, ["kill:leader", "partition:leader", "pause:leader"]))
 def test_a_fault_lasts_until_the_new_leader_has_accepted_writes(tmp_path, nemesis):
     options = {"nemesis": nemesis, "election_timeout": SLOW, "time_limit": 9}
     fixed, _ = run(tmp_path, adapts=False, **options)

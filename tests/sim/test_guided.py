@@ -48,6 +48,7 @@ def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():
     assert all("limits=tiny" not in it.options for it in usual)
 
 
+@pytest.mark.soak
 def test_all_runs_differ_and_have_only_faults_that_the_user_allowed():
     made = search(200)
     assert len(set(made)) == len(made) == 200

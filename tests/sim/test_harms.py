@@ -28,6 +28,7 @@ from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runtime.sim.host import SimHost
 from harness.store.upgrade.walks import todays_walk
 from tests.support import walks
+from tests.support.marks import every
 from tests.support.walks import CIRCLE, hop
 
 walked = partial(walks.walked, rate=30, recovery_timeout=3, min_operations=1)
@@ -83,6 +84,7 @@ def test_the_user_says_whether_a_restart_may_be_needed(tmp_path, monkeypatch, an
     assert ('after-disk-error = "needs-restart"' in record.ending.sentence) == (answer == "auto")
 
 
+@pytest.mark.soak
 def test_a_drawn_error_is_followed_by_a_demand_before_any_restart(tmp_path, monkeypatch):
     hang_after_errors(monkeypatch, forever=False)
     monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.DISK_ERROR)
@@ -124,7 +126,7 @@ def test_a_late_confirmation_reaches_a_leader_with_a_write_that_it_cannot_pass_o
     assert late.outcome is not Outcome.OK or late.end > release.ended_ns
 
 
-@pytest.mark.parametrize("event", get_args(chances.Event))
+@pytest.mark.parametrize("event", every(2, get_args(chances.Event)))
 def test_each_drawn_event_overlaps_a_wait_and_repeats_exactly(tmp_path, monkeypatch, event):
     monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.DISK_WAIT)
     monkeypatch.setattr(chances, "OVERLAPS", (("writes", event),))
