@@ -7,6 +7,7 @@ both view numbers, so that these change atomically.
 import json
 import zlib
 
+from acts import is_on
 from disk import Disk
 from machine import Json
 
@@ -68,7 +69,7 @@ class Log:
     def checkpoint(self, op: int, snapshot: str, entries: list[Json]) -> None:
         """Replaces the log with a snapshot at `op` and the entries after it."""
         self.base, self.snapshot, self.entries = op, snapshot, entries
-        sync = self.defect != "checkpoint-not-synced"
+        sync = not is_on(self.defect, "checkpoint-not-synced")
         self._replace("checkpoint", _encode({"op": op, "snapshot": snapshot}), sync=sync)
         self._rewrite_journal()
 
@@ -80,7 +81,7 @@ class Log:
         for record in records:
             self.entries[record["after"] - self.base :] = record["entries"]
             self.view, self.log_view = record["view"], record["log_view"]
-        if self.defect == "view-forgotten":
+        if is_on(self.defect, "view-forgotten", acts=self.view != max(self.log_view, 0)):
             self.view = max(self.log_view, 0)
 
     def _load_checkpoint(self) -> None:
@@ -90,7 +91,7 @@ class Log:
             op, self.snapshot = record["op"], record["snapshot"]
         if op < self.base:
             raise DamagedData("The journal begins after the checkpoint.")
-        if self.defect == "journal-behind-checkpoint" and self.op < op:
+        if self.op < op and is_on(self.defect, "journal-behind-checkpoint"):
             raise DamagedData("The journal ends before the checkpoint.")
         # A crash can leave a new checkpoint beside an old journal. A conflict between them is
         # harmless, because a majority then has a higher log view and this log is never chosen.

@@ -3,6 +3,8 @@
 import json
 from typing import Any
 
+from acts import is_on
+
 Json = dict[str, Any]
 
 UPDATE_FIELDS = {"write": ["value"], "append": ["value"], "cas": ["old", "value"], "delete": []}
@@ -56,12 +58,12 @@ class Machine:
         return {"value": True}
 
     def snapshot(self) -> str:
-        if self.defect == "checkpoint-without-clients":
+        if is_on(self.defect, "checkpoint-without-clients", acts=bool(self.clients)):
             return json.dumps([self.values, {}])
         return json.dumps([self.values, self.clients])
 
     def restore(self, snapshot: str) -> None:
         values, self.clients = json.loads(snapshot)
-        if self.defect == "checkpoint-merged":
+        if is_on(self.defect, "checkpoint-merged", acts=not self.values.keys() <= values.keys()):
             values = self.values | values
         self.values = values

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from acts import is_on
 from disk import Disk
 from log import Log
 from machine import Json, Machine, error
@@ -83,7 +84,7 @@ class Replica:
         self.now = 0
         self.state = ViewState(heard_at=0)
         self.tickets: set[str] = set()
-        if self.is_leading and defect == "primary-resumes":
+        if self.is_leading and is_on(defect, "primary-resumes"):
             self._start_view()
         elif self.is_leading:
             # The backups may hold an entry that this replica sent but did not store.
@@ -187,10 +188,11 @@ class Replica:
 
     def _on_prepare(self, sender: int, message: Json) -> None:
         self.state.heard_at = self.now
-        if self.defect == "truncate-before-transfer" and self.log.op > self.trusted_op:
+        if self.log.op > self.trusted_op and is_on(self.defect, "truncate-before-transfer"):
             self.log.write(self.commit, [])
-        if self.defect == "commit-before-transfer":
-            self._execute(min(message["commit"], self.log.op))
+        reachable = min(message["commit"], self.log.op)
+        if is_on(self.defect, "commit-before-transfer", acts=reachable > self.trusted_op):
+            self._execute(reachable)
         if not self.is_normal or message["after"] > self.log.op:
             self._fetch(sender)
         elif message["entries"] and message["after"] == self.log.op:
@@ -212,15 +214,16 @@ class Replica:
         self._execute(min(positions[-self.majority], self.log.op))
         for read in state.reads:
             # Only an answer to a later message shows that the view was current during the read.
-            if message["round"] >= read.round or self.defect == "late-ack-confirms-read":
+            if message["round"] >= read.round or is_on(self.defect, "late-ack-confirms-read"):
                 read.confirmed_by.add(sender)
         self._answer_reads()
 
     def _answer_reads(self) -> None:
         # An earlier primary may have acknowledged any inherited entry.
-        if self.commit < self.state.inherited_op and self.defect != "read-before-commit":
-            return
         reads = self.state.reads
+        is_early = self.commit < self.state.inherited_op
+        if is_early and not is_on(self.defect, "read-before-commit", acts=bool(reads)):
+            return
         while reads and len(reads[0].confirmed_by) >= self.majority:
             read = reads.pop(0)
             self._reply(read.caller, {"value": self.machine.values.get(read.key)})
@@ -247,7 +250,7 @@ class Replica:
         self.log.view = view
         self.log.save_views()
         self.state = ViewState(heard_at=self.now)
-        definite = self.defect == "pending-write-refused"
+        definite = is_on(self.defect, "pending-write-refused", acts=bool(self.tickets))
         for ticket in sorted(self.tickets):
             self.respond(ticket, error("The view has changed.", definite=definite))
         self.tickets.clear()
@@ -262,13 +265,13 @@ class Replica:
             return
         state = self.state
         is_repeated = any(vote.node == sender for vote in state.votes)
-        if not is_repeated or self.defect == "vote-counted-twice":
+        if not is_repeated or is_on(self.defect, "vote-counted-twice"):
             state.votes.append(Vote(message["log_view"], message["op"], sender))
         votes = [Vote(self.log.log_view, self.log.op, self.node), *state.votes]
         if len(votes) < self.majority:
             return
         if state.donor is None:
-            state.donor = max(votes, key=self._rank).node
+            state.donor = self._best(votes).node
         if state.donor == self.node:
             self.log.log_view = self.log.view
             self.log.save_views()
@@ -276,10 +279,12 @@ class Replica:
         else:
             self._fetch(state.donor)
 
-    def _rank(self, vote: Vote) -> tuple[int, int]:
-        if self.defect == "longest-log-wins":
-            return vote.op, vote.log_view
-        return vote.log_view, vote.op
+    def _best(self, votes: list[Vote]) -> Vote:
+        latest = max(votes, key=lambda vote: (vote.log_view, vote.op))
+        longest = max(votes, key=lambda vote: (vote.op, vote.log_view))
+        if is_on(self.defect, "longest-log-wins", acts=longest != latest):
+            return longest
+        return latest
 
     def _start_view(self) -> None:
         logger.info("Primary of view %d at op %d.", self.log.view, self.log.op)
@@ -326,7 +331,7 @@ class Replica:
         """Adopts the view's log. Trusted entries stay, because the message may be late."""
         trusted = self.trusted_op
         self.log.log_view = self.log.view
-        if self.defect == "log-view-saved-first":
+        if is_on(self.defect, "log-view-saved-first"):
             self.log.save_views()
         if after > trusted:
             logger.info("Installing a checkpoint at op %d.", after)
@@ -334,5 +339,5 @@ class Replica:
             self.machine.restore(snapshot)
             self.commit = after
         else:
-            sync = self.is_leading or self.defect != "transfer-not-synced"
+            sync = self.is_leading or not is_on(self.defect, "transfer-not-synced")
             self.log.write(trusted, entries[trusted - after :], sync=sync)
