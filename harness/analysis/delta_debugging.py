@@ -1,20 +1,11 @@
-"""Delta debugging: makes a failing input smaller until nothing more can be removed.
-
-After Zeller & Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002.
-"""
+"""Reduces a set of items, such as the operations that prove a violation."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import combinations
-from typing import TypeVar
+from collections.abc import Callable, Iterator
 
-T = TypeVar("T")
-
-
-def try_parts(items: Sequence[T], fails: Callable[[tuple[T, ...]], bool]) -> None:
-    """Calls ``fails`` with ever smaller parts of ``items``. The last failing one is minimal."""
-    minimize({*range(len(items))}, lambda kept: fails(tuple(items[it] for it in sorted(kept))))
+from harness.analysis.proposals import pair_removals, removals
+from harness.analysis.reducer import Proposal, Reducer
 
 
 def minimize(
@@ -37,33 +28,26 @@ def minimize(
         pairs_up_to: the search also tries to remove two items at once if at most this number of
             items is left.
     """
-    for rest in remainders(kept, closed, pairs_up_to):
-        if fails(rest):
-            kept.intersection_update(rest)
+    widest = len(kept)
+
+    def only(items: tuple[int, ...]) -> set[int]:
+        return closed(set(items))
+
+    def propose(smallest: set[int]) -> Iterator[Proposal[set[int]]]:
+        items = sorted(smallest)
+        yield from removals(items, only, widest)
+        if len(items) <= pairs_up_to:
+            yield from pair_removals(items, only)
+
+    def trial(rest: set[int]) -> set[int] | None:
+        if not fails(rest):
+            return None
+        kept.intersection_update(rest)
+        return rest
+
+    Reducer(set(kept), propose, _hash).run(trial)
 
 
-def remainders(
-    kept: set[int], closed: Callable[[set[int]], set[int]] = set, pairs_up_to: int = 0
-) -> Iterator[set[int]]:
-    """The parts that :func:`minimize` tries. The caller reduces ``kept`` to each one that fails."""
-    tried = {hash(frozenset(kept))}  # hashes, because the sets may be large
-
-    def without(items: Iterable[int]) -> Iterator[set[int]]:
-        rest = closed(kept.difference(items))
-        if (key := hash(frozenset(rest))) not in tried:
-            tried.add(key)
-            yield rest
-
-    width = 2 * len(kept)
-    while True:
-        width, order = max(1, width // 2), sorted(kept)
-        for start in range(0, len(order), width):
-            yield from without(order[start : start + width])
-        if width > 1 or len(kept) < len(order):
-            continue
-        for pair in combinations(order, 2) if len(order) <= pairs_up_to else ():
-            yield from without(pair)
-            if len(kept) < len(order):
-                break
-        else:
-            return
+def _hash(items: set[int]) -> int:
+    """The sets may be too large to keep all of them."""
+    return hash(frozenset(items))

@@ -13,12 +13,12 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TypeAlias
 
-from harness.analysis.delta_debugging import try_parts
+from harness.analysis.proposals import given, in_turn, removals
+from harness.analysis.reducer import Proposal, Reducer
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
-from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.shrink.plan_search import SearchEnded
 from harness.engine import PreparedRun
 from harness.hypothesis.scenario import FIRST_NS, Fault, Round, Scenario, plan_of
 from harness.reports.steps import proof_of
@@ -28,46 +28,57 @@ from harness.runs.plan.prepare import prepare_again
 from harness.store.run import RunFolder
 from harness.store.scratch import scratch_in
 
-Fails: TypeAlias = Callable[[Scenario], bool]
 
-
-def shrink(scenario: Scenario, suspects: Sequence[Round], fails: Fails) -> Scenario:
+def shrink(
+    scenario: Scenario, suspects: Sequence[Round], fails: Callable[[Scenario], bool]
+) -> Scenario:
     """The smallest part of a scenario for which ``fails`` is true.
 
     ``suspects`` are the rounds that proved the violation. They are tried first, because this saves
     most of the runs.
     """
-    tried = {scenario}
-
-    def attempt(smaller: Scenario) -> bool:
-        nonlocal scenario
-        if not smaller.rounds or smaller in tried:
-            return False
-        tried.add(smaller)
-        failed = fails(smaller)
-        scenario = smaller if failed else scenario
-        return failed
-
-    any(map(attempt, _guesses(scenario, tuple(suspects))))
-    try_parts(scenario.faults, lambda kept: bool(kept) and attempt(replace(scenario, faults=kept)))
-    try_parts(scenario.rounds, lambda kept: attempt(replace(scenario, rounds=kept)))
-    attempt(replace(scenario, faults=()))  # last, because it rarely fails
-    return scenario
+    reducer = Reducer(scenario, partial(_proposals, suspects))
+    return reducer.run(lambda smaller: smaller if fails(smaller) else None)
 
 
-def _guesses(scenario: Scenario, suspects: tuple[Round, ...]) -> Iterator[Scenario]:
+def _proposals(suspects: Sequence[Round], scenario: Scenario) -> Iterator[Proposal[Scenario]]:
+    def only_faults(kept: tuple[Fault, ...]) -> Scenario | None:
+        return replace(scenario, faults=kept) if kept else None
+
+    def only_rounds(kept: tuple[Round, ...]) -> Scenario | None:
+        return replace(scenario, rounds=kept) if kept else None
+
+    without_faults = replace(scenario, faults=()) if scenario.faults else None
+    return in_turn(
+        _guesses(scenario, tuple(calls for calls in suspects if calls in scenario.rounds)),
+        removals(scenario.faults, only_faults),
+        removals(scenario.rounds, only_rounds),
+        [given("no faults", without_faults)],  # last, because it rarely fails
+    )
+
+
+def _guesses(scenario: Scenario, suspects: tuple[Round, ...]) -> Iterator[Proposal[Scenario]]:
     """Parts of the scenario that are likely to cause the violation, the smallest first."""
     if not suspects:
         return
     # A fault can last longer than planned. A round in this extra time would not fail reliably.
-    during = [it for it in suspects if any(not _distance(it, fault) for fault in scenario.faults)]
-    likely = during or suspects
+    during_faults = [calls for calls in suspects if _is_during(calls, scenario.faults)]
+    likely = during_faults or suspects
     middle = likely[len(likely) // 2]
     nearest = tuple(sorted(scenario.faults, key=partial(_distance, middle))[:1])
+    guesses = {
+        "one fault": replace(scenario, faults=nearest, rounds=suspects),
+        "all faults": replace(scenario, rounds=suspects),
+    }
     if len(suspects) > 2:  # probably several examples of one loss
-        yield replace(scenario, faults=nearest, rounds=(middle,))
-    yield replace(scenario, faults=nearest, rounds=suspects)
-    yield replace(scenario, rounds=suspects)
+        yield given("one round", replace(scenario, faults=nearest, rounds=(middle,)))
+    for change, guess in guesses.items():
+        if guess != scenario:
+            yield given(change, guess)
+
+
+def _is_during(calls: Round, faults: Sequence[Fault]) -> bool:
+    return any(_distance(calls, fault) == 0 for fault in faults)
 
 
 def _distance(calls: Round, fault: Fault) -> int:
@@ -112,9 +123,10 @@ class Shrinker:
         plan = plan_of(_without_idle_start(scenario), self.system)
         plan = replace(plan, shrunk_from=path_words(self.first.folder))
         record = run_blocking(prepare_again(plan), scratch, plays_scripts=False)
-        if self.has_failed(completed(record)):
+        has_failed = self.has_failed(completed(record))
+        if has_failed:
             self.smallest = record
-        return self.smallest is record
+        return has_failed
 
     def _keep(self) -> None:
         if self.smallest is not self.first and self.smallest.plan is not None:

@@ -41,7 +41,7 @@ from harness.runs.setup.tested_code import digest_now
 from harness.runs.triage.steps import store_findings, triage, with_findings
 from harness.series.crowding import Crowding
 from harness.series.driver import Budget
-from harness.series.trials import at_a_time, run_once_only, run_trials
+from harness.series.trials import TrialOptions, at_a_time, run_once_only, run_trials
 from harness.store.accepted import accepted_for
 from harness.store.scratch import scratch_in
 from harness.suite_results.accepted import Accepted
@@ -110,7 +110,8 @@ class Repetitions:
         try:
             self._jobs = at_a_time(self.plan, jobs)
             self.say(f"This takes about {self._duration()}.")
-            damage = run_trials(self, self.plan, scratch, accepted, jobs=jobs, say=self.say)
+            options = TrialOptions(accepted=accepted, jobs=jobs, say=self.say)
+            damage = run_trials(self, self.plan, scratch, options)
             self.obstacle = damage or self.obstacle
             if self.answer is Answer.FIXED:
                 self._check_fix(scratch, accepted)
@@ -329,9 +330,9 @@ def measure_unreduced(
     plan = _plan(found[0], yes=True)
     measuring = partial(Repetitions, plan=plan, say=lambda _: None, is_fresh=True)
     each = [measuring(one, _wanted(one), tally=Tally(None)) for one in found]
-    budget = Budget(time.time() + limit_s)
+    options = TrialOptions(accepted=accepted, jobs=jobs, budget=Budget(time.time() + limit_s))
     with scratch_in(out) as scratch:
-        run_trials(_Together(each), plan, scratch, accepted, jobs=jobs, budget=budget)
+        run_trials(_Together(each), plan, scratch, options)
     for runs in each:
         add_replays(runs.original, runs.measured)
 

@@ -35,9 +35,12 @@ from harness.core.results.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.server_assertions import satisfied
 from harness.core.traits import WorkloadTraits
+from harness.core.util.signals import noting_ctrl_c
 from harness.core.verdict import REPAIRS, Doubt, ExitCode, Sign, Verdict, gravest
 from harness.core.walks import STORY, as_ordinary, tallies_of
-from harness.debug.shrink.shrink import Trials, first_failure, search
+from harness.debug.shrink.plan_search import shrink
+from harness.debug.shrink.shrink import first_failure
+from harness.debug.shrink.simulated_trials import SimulatedTrials
 from harness.debug.wanted import first_violation, violations, worst_violation
 from harness.engine import PreparedRun
 from harness.privacy.public import public, redactor_for
@@ -420,12 +423,12 @@ class SuiteJob(Job):
             return ""
         # A result that arrives after the end of the budget is lost, and its violation with it.
         until = time.monotonic() + (self.until - time.time()) / 2
-        attempts = Trials(wanted, self.folder, until, each=1, most=TRIALS)
+        trials = SimulatedTrials(wanted, self.folder, until, most=TRIALS)
         try:
-            with reporting_full_disk(self.folder):
-                least = search(first_failure(record, wanted), attempts)
-        except DiskFull:
-            return ""  # The violation itself needs no more space.
-        if attempts.is_over():
+            with reporting_full_disk(self.folder), noting_ctrl_c(trials.interrupt):
+                least = shrink(first_failure(record, wanted), trials.once)
+        except (DiskFull, KeyboardInterrupt):
+            return ""  # The violation itself must not get lost.
+        if trials.is_over() or trials.is_interrupted:
             return ""  # an incomplete search depends on the speed of the machine
         return ", ".join(sorted(least.fault_kinds())) or "no fault"

@@ -24,8 +24,9 @@ from harness.reports.exports.suites import title
 from harness.reports.words import budget_words, counted
 from harness.series.confirmation import measure_unreduced
 from harness.series.job import first_sentences
-from harness.series.reduction.driver import INTERRUPTED, is_reducible, reduce_run
-from harness.series.reduction.repeatable import Effort, Order
+from harness.series.reduction.driver import fails_by_chance, reduce_run
+from harness.series.reduction.goal import Effort, Order
+from harness.series.reduction.tested_run import INTERRUPTED
 from harness.store.latest import point_to_latest
 from harness.store.load import load_faults, load_run
 from harness.store.reductions import SmallRun
@@ -69,7 +70,7 @@ class SmallRuns:
                 self.results.add_small_run(self.suite, failure, small)
             elif failure.first.folder and not failure.first.beside:
                 record = load_run(self.out / failure.first.folder)
-                if record.plan and not is_reducible(record):
+                if record.plan and not fails_by_chance(record):
                     unreduced[record.plan.spec].append((failure, record))
         for found in unreduced.values():
             self._measure(found)
@@ -86,7 +87,7 @@ class SmallRuns:
         for folder in sorted(folders, key=lambda folder: not walks_of(load_faults(folder))):
             record = load_run(folder)
             shown = [finding for finding in record.ending.findings if finding.id in ids]
-            if shown and is_reducible(record):
+            if shown and fails_by_chance(record):
                 return record.about(shown[0]), shown[0]
         return None
 
@@ -119,7 +120,9 @@ class SmallRuns:
         if self.is_interrupted or not (shown := leading_violation(finding, run.results)):
             return SmallRun(Reduction(INTERRUPTED))
         self.say(f"Reducing “{title(failure)}”. This takes up to a minute, and Ctrl-C skips it.")
-        order = Order(run, Wanted.like(shown[0].checker, shown[1]), failure.finding, began)
+        result, anomaly = shown
+        wanted = Wanted.like(result.checker, anomaly)
+        order = Order(run, wanted, failure.finding, began, keeps_calls=True)
         try:
             effort = Effort(LIMIT_S, self.jobs, yes=True)
             reduced = reduce_run(order, effort, self.out, self.accepted)

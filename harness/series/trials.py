@@ -1,4 +1,4 @@
-"""Makes runs of given plans side by side, as the reduction of a walk and ``confirm`` need them."""
+"""Makes runs of given plans side by side, as a reduction and ``confirm`` need them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.job import STOP_S, Job, without_run
 from harness.store import load_run
 from harness.store.codec import parse, to_json
-from harness.suite_results.accepted import Accepted
+from harness.store.rehearsal import load_rehearsal, save_rehearsal
+from harness.suite_results.accepted import NOTHING, Accepted
 from harness.suite_results.campaign import RunSummary
 
 PER_CORE = 2
@@ -50,17 +51,27 @@ class Experiment(Protocol):
         """
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TrialOptions:
+    """How the trials of an experiment are made.
+
+    Attributes:
+        accepted: the findings after which a trial continues.
+        jobs: the number of trials at a time, or 0 to choose it.
+        only_check: if given, trials have only this check, and no findings.
+        shares_rehearsal: whether an application is rehearsed only in the first trials.
+    """
+
+    accepted: Accepted = NOTHING
+    jobs: int = 0
+    budget: Budget = UNLIMITED
+    only_check: str = ""
+    shares_rehearsal: bool = False
+    say: Callable[[str], None] = lambda _: None
+
+
 @reusing_answers()
-def run_trials(
-    experiment: Experiment,
-    like: Plan,
-    scratch: Path,
-    accepted: Accepted,
-    *,
-    jobs: int = 0,
-    budget: Budget = UNLIMITED,
-    say: Callable[[str], None] = lambda _: None,
-) -> str:
+def run_trials(experiment: Experiment, like: Plan, scratch: Path, options: TrialOptions) -> str:
     """Runs the plans of an experiment. They must be for the same system as the plan ``like``.
 
     If the servers are damaged, the trials end. The result then says so, and is otherwise empty.
@@ -69,18 +80,20 @@ def run_trials(
         KeyboardInterrupt: the user interrupted the runs.
         DiskFull: a run could not be stored.
     """
-    if inherits_damage(like):
-        guarded = _Guarded(experiment, partial(run_once_only, calm_plan(like), scratch, accepted))
-        _run(guarded, like, _TrialJob(scratch, budget.until, accepted=accepted), 1, budget, say)
-        return guarded.damage()
-    jobs = at_a_time(like, jobs)
-    _run(experiment, like, _TrialJob(scratch, budget.until, accepted=accepted), jobs, budget, say)
-    return ""
+    if not inherits_damage(like):
+        _run(experiment, like, scratch, options)
+        return ""
+    run_calmly = partial(run_once_only, calm_plan(like), scratch, options.accepted)
+    guarded = _Guarded(experiment, run_calmly)
+    _run(guarded, like, scratch, options)
+    return guarded.damage()
 
 
 def at_a_time(plan: Plan, jobs: int) -> int:
     """The number of trials side by side. A search of crash states uses all cores itself."""
-    return 1 if plan.searches_crashes or inherits_damage(plan) else jobs or PER_CORE * cores()
+    if plan.searches_crashes or inherits_damage(plan):
+        return 1
+    return jobs or PER_CORE * cores()
 
 
 def run_once_only(
@@ -95,18 +108,19 @@ def run_once_only(
     return run, load_run(run.folder) if run.folder else None
 
 
-def _run(
-    experiment: Experiment,
-    like: Plan,
-    job: Job,
-    jobs: int,
-    budget: Budget,
-    say: Callable[[str], None],
-) -> None:
+def _run(experiment: Experiment, like: Plan, scratch: Path, options: TrialOptions) -> None:
+    job = _TrialJob(
+        scratch,
+        options.budget.until,
+        accepted=options.accepted,
+        only_check=options.only_check,
+        shares_rehearsal=options.shares_rehearsal,
+    )
     spec = replace(like.spec, runtime=like.runtime)
-    executor = on_real_nodes([spec], job, jobs, say, ordered=False)
-    tickets = _Tickets(experiment, job.folder)
-    run_series(tickets, tickets.learn, executor, budget)
+    jobs = at_a_time(like, options.jobs)
+    executor = on_real_nodes([spec], job, jobs, options.say, ordered=False)
+    tickets = _Tickets(experiment, scratch)
+    run_series(tickets, tickets.learn, executor, options.budget)
 
 
 @dataclass(slots=True)
@@ -125,7 +139,8 @@ class _Guarded:
                 raise UsageError(run.sentence)
             if record is None or run.exit_code is ExitCode.ENVIRONMENT:
                 raise EnvironmentFailure(run.sentence)
-            self._is_due, self._damage = False, damage_words(record)
+            self._is_due = False
+            self._damage = damage_words(record)
         return self._damage
 
     def next(self) -> Plan | None:
@@ -170,19 +185,20 @@ def _plan_file(scratch: Path, number: int) -> Path:
 class _TrialJob(Job):
     """Makes the run of a stored plan, and keeps its folder."""
 
+    only_check: str = field(default="", kw_only=True)
+    shares_rehearsal: bool = field(default=False, kw_only=True)
+
     def __call__(self, spec: RunSpec) -> RunSummary:
-        file, began = _plan_file(self.folder, spec.seed), time.monotonic()
+        began = time.monotonic()
         deadline = Deadline(self.until, self.parent)
         try:
-            run = going_on(prepare_again(parse(file.read_bytes(), Plan, file.name)), self.accepted)
-            if not run.simulated:  # The live check of a short run costs more than it saves.
-                stop_s = run.stop_s if isinstance(run.target, HasTrace) else STOP_S
-                run = replace(run, checks_live=False, stop_s=stop_s, on_load=deadline.on_load)
-            record = run_quietly(run, file.with_suffix(""), deadline.observe, stop=deadline)
+            record = self._run_plan(_plan_file(self.folder, spec.seed), deadline)
         except Exception as raised:
             return without_run(spec, raised)
         is_cut = deadline.has_cut() or deadline.is_set()
-        how = store_findings(triage(record, self.accepted)).ending
+        if not self.only_check:
+            record = store_findings(triage(record, self.accepted))
+        how = record.ending
         return RunSummary(
             spec,
             how.word,
@@ -193,3 +209,17 @@ class _TrialJob(Job):
             cut=deadline.phase if is_cut else "",
             folder=record.folder,
         )
+
+    def _run_plan(self, file: Path, deadline: Deadline) -> RunRecord:
+        run = going_on(prepare_again(parse(file.read_bytes(), Plan, file.name)), self.accepted)
+        if not run.simulated:  # The live check of a short run costs more than it saves.
+            stop_s = run.stop_s if isinstance(run.target, HasTrace) else STOP_S
+            run = replace(run, checks_live=False, stop_s=stop_s, on_load=deadline.on_load)
+        rehearsed = load_rehearsal(self.folder)
+        if rehearsed:
+            run = replace(run, rehearsed=rehearsed)
+        checkers = [self.only_check] if self.only_check else None
+        record = run_quietly(run, file.with_suffix(""), deadline.observe, checkers, deadline)
+        if self.shares_rehearsal and not rehearsed:
+            save_rehearsal(self.folder, load_rehearsal(record.folder))
+        return record

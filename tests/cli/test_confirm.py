@@ -21,7 +21,7 @@ from harness.reports.words import TESTED
 from harness.runs.plan.prepare import prepare_again
 from harness.series import trials
 from harness.series.confirmation import NO_RATE, confirm, measure_unreduced
-from harness.series.reduction.driver import MEASURE_FIRST
+from harness.series.reduction.tested_run import MEASURE_FIRST
 from harness.store import load_run
 from harness.suite_results.accepted import NOTHING
 from tests.cli.commands import harness, last_json, need

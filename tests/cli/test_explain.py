@@ -18,7 +18,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import ExitCode
-from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.shrink.plan_search import SearchEnded
 from harness.debug.wanted import Wanted
 from harness.engine.clients.scripts import script_of
 from harness.engine.prepared import PreparedRun

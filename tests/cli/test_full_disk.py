@@ -25,7 +25,7 @@ from harness.core.plan import RunSpec
 from harness.core.results.seals import sealed
 from harness.core.service_events import Ended, Recovery, ServerExit, Setting
 from harness.core.verdict import ExitCode
-from harness.debug.shrink import shrink
+from harness.debug.shrink import simulated_trials
 from harness.engine import Recording
 from harness.histories.jsonl import HistoryWriter
 from harness.reports import build, final
@@ -176,7 +176,7 @@ def test_a_shrink_without_space_names_no_needed_faults(suite, monkeypatch):
         raise DiskFull("trial", "No space left on device")
 
     monkeypatch.setattr(job, "SHRUNK_EACH", 1)
-    monkeypatch.setattr(shrink, "run_quietly", run_quietly)
+    monkeypatch.setattr(simulated_trials, "run_quietly", run_quietly)
     (failure,) = last_json(suite("--json", "--test-count=1", bugs=["early-ack"]))["failures"]
     assert (failure["verdict"], failure["enough"]) == ("invalid", None)
 

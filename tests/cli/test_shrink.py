@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from harness.cli import main
-from harness.debug.shrink.shrink import Trials
+from harness.series import trials
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need, start
 
@@ -98,17 +98,17 @@ def test_after_ctrl_c_the_search_keeps_the_smallest_run(failing: Path, tmp_path:
 
 
 def test_a_ctrl_c_whose_exception_is_lost_still_ends_the_search(failing, tmp_path, monkeypatch):
-    once = Trials.once
+    run_quietly = trials.run_quietly
 
-    def swallow(trials, plan):
-        failure = once(trials, plan)
+    def swallow(*arguments):
+        record = run_quietly(*arguments)
         with suppress(KeyboardInterrupt):  # as a finalizer does
             signal.raise_signal(signal.SIGINT)
-        return failure
+        return record
 
     monkeypatch.chdir(tmp_path)
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    monkeypatch.setattr(Trials, "once", swallow)
+    monkeypatch.setattr(trials, "run_quietly", swallow)
     try:
         assert main(["shrink", str(failing), "--budget", "600"]) == 130
     finally:

@@ -11,7 +11,8 @@ import pytest
 import harness
 from harness.core.capabilities.calls import HITS, Hit, telling_values
 from harness.core.results.outcome import RunOutcome
-from harness.debug.shrink.shrink import first_failure, shrink
+from harness.debug.shrink.plan_search import shrink
+from harness.debug.shrink.shrink import first_failure
 from harness.debug.wanted import wanted_of
 from harness.runs.plan import rehearsal
 from harness.store import load_run

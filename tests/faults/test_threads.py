@@ -13,7 +13,8 @@ from harness.core.capabilities.threads import PLACES, holds_of
 from harness.core.operations import Outcome
 from harness.core.points import STEPS
 from harness.core.results.outcome import RunOutcome
-from harness.debug.shrink.shrink import first_failure, shrink
+from harness.debug.shrink.plan_search import shrink
+from harness.debug.shrink.shrink import first_failure
 from harness.debug.wanted import wanted_of
 from harness.store import load_run
 from tests.cli.commands import harness as run_command

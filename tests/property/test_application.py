@@ -30,7 +30,7 @@ from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, Verdict
 from harness.debug.shrink.failed_plan import FailedPlan
-from harness.debug.shrink.shrink import shrink
+from harness.debug.shrink.plan_search import shrink
 from harness.workloads.application import workload_of
 
 

@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -16,14 +17,15 @@ from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.debug import replay
-from harness.debug.shrink import shrink as search
-from harness.debug.shrink.stored_result import Smallest
+from harness.debug.shrink.shrink import first_failure
 from harness.debug.wanted import wanted_of
 from harness.engine.prepared import PreparedRun
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.series import trials
+from harness.series.reduction import smallest
+from harness.series.reduction.goal import Effort, Order
 from harness.store import digest, load_run
 
 pytestmark = pytest.mark.slow
@@ -88,10 +90,16 @@ def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
     capsys: pytest.CaptureFixture[str],
     trials_fail: bool,
 ) -> None:
-    changed(monkeypatch, trials, bugs=())
+    measure = shrink.measure
+
+    def measure_without_bug(*arguments, **named):
+        changed(monkeypatch, trials, bugs=())
+        return measure(*arguments, **named)
+
     if not trials_fail:
-        changed(monkeypatch, search, bugs=())
-    monkeypatch.setattr(shrink, "CONFIRMING", 1)
+        changed(monkeypatch, trials, bugs=())
+    monkeypatch.setattr(shrink, "measure", measure_without_bug)
+    monkeypatch.setattr(smallest, "REPETITIONS", 1)
     assert main(["shrink", str(first.folder), "--runs=2", "--budget=1h", "--jobs=1", "--json"]) == 1
     answer = json.loads(capsys.readouterr().out.splitlines()[-1])
     result = load_run(Path(answer["run"]))
@@ -102,13 +110,18 @@ def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
     assert digest(first.folder) == first.digest
 
 
-def test_a_run_with_more_calls_is_not_smaller(stale_run: Path, tmp_path: Path) -> None:
-    record = load_run(stale_run)
-    large = search.first_failure(record, wanted_of(record))
-    first = replace(large, script=replace(large.script, calls=large.script.calls[1:]))
-    smallest = Smallest(first, first, Path("original"), tmp_path)
-    smallest.offer(replace(large, plan=replace(large.plan, schedule=())), record.folder)
-    assert (smallest.failure, smallest.folder) == (first, Path("original"))
+@pytest.mark.parametrize("more_calls", [0, 1])
+def test_a_run_with_more_calls_is_not_smaller(first: RunRecord, stale_run: Path, more_calls):
+    original = load_run(stale_run)
+    wanted = wanted_of(original)
+    whole = first_failure(original, wanted)
+    failure = replace(whole, script=replace(whole.script, calls=whole.script.calls[more_calls:]))
+    goal = smallest.SmallestRun(failure, Order(original, wanted), Effort(3600), lambda *_: None)
+    summary = SimpleNamespace(wall_s=1, exit_code=first.ending.exit_code, folder=first.folder)
+    goal.learn(goal.next(), summary, first)
+    assert goal.search.failure is not failure
+    assert goal.folder == (stale_run if more_calls else first.folder)
+    assert first.folder.exists() is not bool(more_calls)
 
 
 @pytest.mark.parametrize(("election_ms", "code"), [((), 0), ((5000, 6000), 4)])

@@ -12,7 +12,9 @@ from harness.core.history.steps import steps_of
 from harness.core.plan import RunSpec
 from harness.core.verdict import Verdict
 from harness.debug.shrink.needed_faults import with_needed_faults
-from harness.debug.shrink.shrink import Trials, first_failure, shrink
+from harness.debug.shrink.plan_search import shrink
+from harness.debug.shrink.shrink import first_failure
+from harness.debug.shrink.simulated_trials import SimulatedTrials
 from harness.debug.wanted import wanted_of
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
@@ -82,7 +84,7 @@ def test_a_violation_stops_the_load_and_shrinks_to_its_steps(run, tmp_path):
     record = run(bugs=("no-rollback",), promise=RC, time_limit_s=60, nodes=1, txn_length=8)
     assert record.noticed.stopped and len(record.history) < 100
     wanted = wanted_of(record)
-    trials = Trials(wanted, tmp_path, time.monotonic() + 3600, each=1)
+    trials = SimulatedTrials(wanted, tmp_path, time.monotonic() + 3600)
     script = shrink(first_failure(record, wanted), trials.once).plan.script
     assert script is not None
     calls = [*(it.call for it in script.calls), *(call for _, call in script.final)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from typing import TypeAlias
 
 from harness.core.nemeses.names import parse_fault
@@ -35,14 +35,15 @@ class FailedPlan:
     at_ns: int
     script: Script
     key: Value = None
-    proof: frozenset[int] = field(default=frozenset(), kw_only=True)
-    suspects: tuple[Value, ...] = field(default=(), kw_only=True)
-    held: tuple[str, ...] = field(default=(), kw_only=True)
-    walk: str = field(default="", kw_only=True)
-    before_violation: tuple[int, ...] = field(default=(), kw_only=True)
-    likely: tuple[tuple[int, ...], ...] = field(default=(), kw_only=True)
-    orders: Mapping[int, Sequence[str]] = field(default_factory=dict, kw_only=True)
-    offset: int = field(default=0, kw_only=True)
+    _: KW_ONLY
+    proof: frozenset[int] = frozenset()
+    suspects: tuple[Value, ...] = ()
+    held: tuple[str, ...] = ()
+    walk: str = ""
+    before_violation: tuple[int, ...] = ()
+    likely: tuple[tuple[int, ...], ...] = ()
+    orders: Mapping[int, Sequence[str]] = field(default_factory=dict)
+    offset: int = 0
 
     def counts(self) -> dict[str, int]:
         """The number of each kind of part in the run."""
@@ -52,6 +53,11 @@ class FailedPlan:
             "client": len(self.script.clients),
             "call": len(self.script.calls) + len(self.script.final),
         }
+
+    def is_larger_than(self, other: FailedPlan) -> bool:
+        """A smaller plan can give a larger run, because clients make more calls without a fault."""
+        limits = other.sizes()
+        return any(number > limits.get(part, number) for part, number in self.sizes().items())
 
     def fault_kinds(self) -> set[str]:
         """The nemeses of the faults. A step of a walk counts as the fault that it resembles."""

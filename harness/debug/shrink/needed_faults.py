@@ -18,7 +18,9 @@ from harness.core.modes import mode_of_run
 from harness.core.nemeses.names import parse_fault
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
-from harness.debug.shrink.shrink import SearchEnded, Trials, first_failure
+from harness.debug.shrink.plan_search import SearchEnded
+from harness.debug.shrink.shrink import first_failure
+from harness.debug.shrink.simulated_trials import SimulatedTrials
 from harness.debug.wanted import worst_violation
 from harness.nemesis.selectors import leader_first
 from harness.runs.deadline import Deadline
@@ -57,7 +59,7 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
     killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
     deadline = Deadline(time.time() + LIMIT_S)
-    trials = Trials(wanted, None, time.monotonic() + LIMIT_S, stop=deadline)
+    trials = SimulatedTrials(wanted, None, time.monotonic() + LIMIT_S, stop=deadline)
     try:
         if trials.once(replace(shorter, schedule=before)) is None:
             return record
@@ -78,7 +80,8 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
         ]
     except SearchEnded:
         return record
-    if trials.odd or deadline.is_over():  # A run that was not made or fully checked shows nothing.
+    # A run that was not made or fully checked shows nothing.
+    if trials.could_not_run or deadline.is_over():
         return record
     ending = replace(record.ending, needed=tuple(needed), plain_restarts=tuple(restarts))
     return replace(record, ending=ending)

@@ -1,8 +1,8 @@
-"""The smaller plans that are tried for a failure without a walk.
+"""Proposes smaller plans for a failure without a walk.
 
 The parts are tried from coarse to fine: the time after the failure, faults, clients, nodes, calls,
 the steps of transactions, and at last the length of the faults. Each kind of part is reduced by
-delta debugging (:mod:`harness.analysis.delta_debugging`).
+delta debugging (:func:`~harness.analysis.proposals.removals`).
 
 Each smaller plan leads to a different run, with other messages at other times. So the result proves
 that the failure is possible without the removed parts. It does not prove that these parts had no
@@ -11,14 +11,14 @@ influence on the original failure.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import chain
-from typing import Any, TypeAlias, TypeVar, cast
+from itertools import chain, pairwise
+from typing import TypeAlias, cast
 
-from harness.analysis.delta_debugging import remainders
-from harness.analysis.reducer import Search
+from harness.analysis.proposals import given, removals
+from harness.analysis.reducer import Proposal
 from harness.core.application import SET_UP
 from harness.core.capabilities.calls import CALLS
 from harness.core.capabilities.threads import THREADS
@@ -29,7 +29,7 @@ from harness.core.plan import Plan
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Value
-from harness.debug.shrink.failed_plan import FailedPlan, Observer
+from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.plan_edits import (
     cut_out,
     has_equal_nodes,
@@ -38,12 +38,7 @@ from harness.debug.shrink.plan_edits import (
     without_node,
 )
 
-T = TypeVar("T")
-_Search: TypeAlias = Search[FailedPlan, Any]
-Plans: TypeAlias = Iterable[Plan | None]
-"""The first of these that fails is kept. None stands for a change that is not possible."""
-Way: TypeAlias = Callable[[_Search], Iterator[Plans]]
-"""Lists the candidates for one way to make a plan smaller, such as fewer nodes."""
+Proposals: TypeAlias = Iterator[Proposal[Plan]]
 
 LEAST_LOAD_NS = SECOND // 2
 """The shortest load that is tried. An even shorter one would save no noticeable time."""
@@ -55,63 +50,39 @@ SHORTEST_FAULT_NS = 50 * MILLISECOND
 SUSPECT_S = 15.0
 
 
-def plan_candidates(search: _Search, observer: Observer) -> Iterator[Plans]:
-    """Takes the coarse ways once, and then the fine ones until nothing more can be removed."""
-    ways = _COARSE
-    while True:
-        before = search.failure
-        for change, way in ways:
-            base = search.failure
-            yield from way(search)
-            if search.failure is not base:
-                observer(change, search.failure)
-        if ways is _FINE and search.failure is before:
-            return
-        ways = _FINE
+def plan_proposals(failure: FailedPlan, runs: int) -> Proposals:
+    """All smaller plans, from coarse to fine. Each one gets up to ``runs`` runs."""
+    for stage, (name, propose) in enumerate(_STAGES):
+        for proposal in propose(failure):
+            yield Proposal((stage, proposal.change), proposal.make, name, runs)
 
 
-def _once(plans: Callable[[FailedPlan], Plans]) -> Way:
-    return lambda search: iter([plans(search.failure)])
+def _fewer_faults(failure: FailedPlan) -> Proposals:
+    plan = failure.plan
+    return removals(plan.schedule, lambda kept: replace_parts(plan, schedule=kept))
 
 
-def _again(plans: Callable[[FailedPlan], Plans]) -> Way:
-    """Repeats a change for as long as the plan still fails."""
-
-    def way(search: _Search) -> Iterator[Plans]:
-        base = None
-        while search.failure is not base:
-            base = search.failure
-            yield plans(base)
-
-    return way
+def _fewer_calls(failure: FailedPlan) -> Proposals:
+    plan = failure.plan
+    return removals(script_in(plan).calls, lambda kept: replace_parts(plan, calls=kept))
 
 
-def _parts(
-    search: _Search, parts: Sequence[T], only: Callable[[Sequence[T]], Plan | None]
-) -> Iterator[Plans]:
-    """Removes as many parts as possible. ``only`` makes the plan that has only some of them."""
-    kept = {*range(len(parts))}
-    for rest in remainders(kept):
-        base = search.failure
-        yield [only(tuple(parts[place] for place in sorted(rest)))]
-        if search.failure is not base:
-            kept &= rest
+def _fewer_final_reads(failure: FailedPlan) -> Proposals:
+    plan = failure.plan
+    return removals(script_in(plan).final, lambda kept: replace_parts(plan, final=kept))
 
 
-def _fewer(
-    parts: Callable[[Plan], Sequence[T]], only: Callable[[Plan, Sequence[T]], Plan | None]
-) -> Way:
-    return lambda search: _parts(
-        search, parts(search.failure.plan), partial(only, search.failure.plan)
-    )
+def _fewer_clients(failure: FailedPlan) -> Proposals:
+    threads = range(len(script_in(failure.plan).clients))
+    return removals(threads, partial(_only_clients, failure.plan))
 
 
-def _fewer_in(name: str) -> Way:
-    """Removes items of ``schedule`` or of a field of the script."""
-    return _fewer(
-        lambda plan: getattr(plan if name == "schedule" else script_in(plan), name),
-        lambda plan, kept: replace_parts(plan, **{name: kept}),
-    )
+def _fewer_keys(failure: FailedPlan) -> Proposals:
+    return removals(_keys(failure.plan), partial(_only_keys, failure.plan))
+
+
+def _fewer_steps(failure: FailedPlan) -> Proposals:
+    return removals(_steps(failure.plan), partial(_only_steps, failure.plan))
 
 
 def _only_clients(plan: Plan, kept: Sequence[int]) -> Plan | None:
@@ -128,78 +99,98 @@ def _only_clients(plan: Plan, kept: Sequence[int]) -> Plan | None:
 
 
 def _keys(plan: Plan) -> list[Value]:
-    return [*dict.fromkeys(it.call.key for it in script_in(plan).calls)]
+    return list(dict.fromkeys(item.call.key for item in script_in(plan).calls))
 
 
 def _only_keys(plan: Plan, kept: Sequence[Value]) -> Plan:
-    script, wanted = script_in(plan), set(kept)
-    calls = (item for item in script.calls if item.call.key in wanted)
-    return replace_parts(
-        plan, calls=calls, final=(it for it in script.final if it[1].key in wanted)
-    )
+    script = script_in(plan)
+    keys = set(kept)
+    calls = [item for item in script.calls if item.call.key in keys]
+    final = [(node, call) for node, call in script.final if call.key in keys]
+    return replace_parts(plan, calls=calls, final=final)
 
 
 def _calls(plan: Plan) -> list[Call]:
+    """The calls of the load, and then the final reads."""
     script = script_in(plan)
-    return [*(it.call for it in script.calls), *(call for _, call in script.final)]
+    return [item.call for item in script.calls] + [call for _, call in script.final]
 
 
 def _steps(plan: Plan) -> list[tuple[int, int]]:
     """The steps of all transactions, each as the place of its call and its place in this call."""
     return [
-        (at, step) for at, call in enumerate(_calls(plan)) for step in range(len(steps_of(call)))
+        (place, number)
+        for place, call in enumerate(_calls(plan))
+        for number in range(len(steps_of(call)))
     ]
 
 
 def _only_steps(plan: Plan, kept: Sequence[tuple[int, int]]) -> Plan:
     """The plan with only the steps ``kept``. A transaction that has none of them is left out."""
-    script, wanted = script_in(plan), set(kept)
+    wanted = set(kept)
     left: dict[int, Call] = {}
-    for at, call in enumerate(_calls(plan)):
-        steps = tuple(it for step, it in enumerate(steps_of(call)) if (at, step) in wanted)
-        if steps or not steps_of(call):
-            left[at] = replace(call, value=steps) if steps else call
-    calls = (replace(it, call=left[at]) for at, it in enumerate(script.calls) if at in left)
-    final = enumerate(script.final, len(script.calls))
-    return replace_parts(
-        plan, calls=calls, final=((node, left[at]) for at, (node, _) in final if at in left)
-    )
+    for place, call in enumerate(_calls(plan)):
+        steps = steps_of(call)
+        fewer = tuple(step for number, step in enumerate(steps) if (place, number) in wanted)
+        if fewer:
+            left[place] = replace(call, value=fewer)
+        elif not steps:  # It is no transaction.
+            left[place] = call
+    script = script_in(plan)
+    calls = [
+        replace(item, call=left[place]) for place, item in enumerate(script.calls) if place in left
+    ]
+    final = [
+        (node, left[place])
+        for place, (node, _) in enumerate(script.final, start=len(script.calls))
+        if place in left
+    ]
+    return replace_parts(plan, calls=calls, final=final)
 
 
-def _one_key(failure: FailedPlan) -> Plans:
+def _one_key(failure: FailedPlan) -> Proposals:
     """Tries the key of the violation alone, because real nodes allow only few trials.
 
     Without faults, this needs no earlier step, and no time in which the key has no calls.
     """
-    plan, key = failure.plan, failure.key
+    plan = failure.plan
+    if plan.simulated or failure.key is None:
+        return
     if not plan.schedule:
         plan = replace(plan, script=failure.script)
-    if not plan.simulated and key is not None and {key} < {*_keys(plan)}:
-        alone = _only_keys(plan, [key])
-        yield alone if plan.schedule else _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone
+    keys = _keys(plan)
+    if failure.key in keys and len(keys) > 1:
+        alone = _only_keys(plan, [failure.key])
+        yield given(failure.key, alone if plan.schedule else _without_long_gaps(alone))
 
 
-def _one_suspect(failure: FailedPlan) -> Plans:
+def _one_suspect(failure: FailedPlan) -> Proposals:
     """Tries each suspected step alone. Its fault repeats it for some time."""
-    for fault in [step for step in failure.plan.schedule if step.fault.kind == CALLS][:1]:
-        yield from (_aimed(failure.plan, fault, (suspect,)) for suspect in failure.suspects)
+    faults = [step for step in failure.plan.schedule if step.fault.kind == CALLS]
+    if not faults:
+        return
+    for suspect in failure.suspects:
+        yield given(suspect, _aimed(failure.plan, faults[0], (suspect,)))
 
 
-def _fewer_holds(search: _Search) -> Iterator[Plans]:
+def _fewer_holds(failure: FailedPlan) -> Proposals:
     """Holds threads at fewer functions. Each then gets more holds, so the failure comes sooner."""
-    base = search.failure
-    faults = [step for step in base.plan.schedule if step.fault.params.get("how") == THREADS]
-    steps = (cast(tuple[str, ...], step.fault.params.get(STEPS, ())) for step in faults)
-    every = tuple(dict.fromkeys(chain(base.held, *steps)))
+    plan = failure.plan
+    faults = [step for step in plan.schedule if step.fault.params.get("how") == THREADS]
+    planned = [cast(tuple[str, ...], step.fault.params.get(STEPS, ())) for step in faults]
+    functions = tuple(dict.fromkeys(chain(failure.held, *planned)))
+    if not (faults and functions):
+        return
 
-    def only(points: Sequence[str]) -> Plan | None:
-        return _aimed(base.plan, faults[0], tuple(points)) if faults and points else None
+    def only(kept: tuple[str, ...]) -> Plan | None:
+        return _aimed(plan, faults[0], kept) if kept else None
 
-    for first in dict.fromkeys((every[:1], every[:8], every[:64], every)):
-        yield [only(first)]
-        if search.failure is not base:
-            yield from _parts(search, first, only)
-            return
+    is_aimed = len(plan.schedule) == 1 and not failure.held
+    if is_aimed:
+        yield from removals(functions, only)
+        return
+    for count in (1, 8, 64, len(functions)):
+        yield given(count, only(functions[:count]))
 
 
 def _aimed(plan: Plan, fault: FaultStep, steps: tuple[Value, ...]) -> Plan:
@@ -210,67 +201,84 @@ def _aimed(plan: Plan, fault: FaultStep, steps: tuple[Value, ...]) -> Plan:
     return replace(plan, spec=replace(plan.spec, time_limit_s=load_s), schedule=(alone,))
 
 
-def _only_proof(failure: FailedPlan) -> Plans:
+def _only_proof(failure: FailedPlan) -> Proposals:
     """Tries the calls that prove the violation alone. A race without faults often needs no more."""
-    plan, script, proof = failure.plan, failure.script, failure.proof
-    if plan.simulated or plan.schedule or not proof:
+    if failure.plan.simulated or failure.plan.schedule or not failure.proof:
         return
-    calls = (
-        it for at, it in enumerate(script.calls) if at in proof or it.call.function.method == SET_UP
-    )
-    plan = replace_parts(replace(plan, script=script), calls=calls)
-    plan = _only_keys(plan, [script.calls[at].call.key for at in proof])
-    alone = _only_clients(plan, sorted({it.thread for it in script_in(plan).calls}))
+    script = failure.script
+    calls = [
+        item
+        for place, item in enumerate(script.calls)
+        if place in failure.proof or item.call.function.method == SET_UP
+    ]
+    plan = replace_parts(replace(failure.plan, script=script), calls=calls)
+    plan = _only_keys(plan, [script.calls[place].call.key for place in failure.proof])
+    threads = sorted({item.thread for item in script_in(plan).calls})
+    alone = _only_clients(plan, threads)
     if alone and len(script_in(alone).calls) < len(script.calls):
-        yield _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone
+        yield given("proof", _without_long_gaps(alone))
 
 
-def _as_script(failure: FailedPlan) -> Plans:
+def _as_script(failure: FailedPlan) -> Proposals:
     """Replaces the workload by the calls that it made, so that calls can be removed."""
     if failure.plan.script is None:
-        yield replace_parts(replace(failure.plan, script=failure.script))
+        yield given("script", replace_parts(replace(failure.plan, script=failure.script)))
 
 
-def _fewer_nodes(failure: FailedPlan) -> Plans:
-    if has_equal_nodes(failure.plan) and len(failure.plan.nodes) > 1:
-        yield from (without_node(failure.plan, node) for node in failure.plan.nodes)
+def _fewer_nodes(failure: FailedPlan) -> Proposals:
+    plan = failure.plan
+    if has_equal_nodes(plan) and len(plan.nodes) > 1:
+        for node in plan.nodes:
+            yield Proposal(node, partial(without_node, plan, node))
 
 
-def _earlier_end(failure: FailedPlan) -> Plans:
+def _earlier_end(failure: FailedPlan) -> Proposals:
     """Ends the load soon after the failure. Faults that would last longer end with it.
 
     Some failures are noticed only in the final reads, after the load. The time of such a failure
     does not show how long the load must be. So half and three quarters of the load are tried as
     well.
     """
-    limit_ns = _load_ns(failure.plan)
-    ends = [failure.at_ns + AFTER_NS, limit_ns // 2, limit_ns * 3 // 4]
-    for end_ns in sorted({whole_ms(end) for end in ends}):
-        if LEAST_LOAD_NS <= end_ns < limit_ns:
-            yield cut_out(failure.plan, 0, end_ns, end_ns, partial(min, end_ns))
+    load_ns = _load_ns(failure.plan)
+    ends = {
+        "after the failure": whole_ms(failure.at_ns + AFTER_NS),
+        "half": whole_ms(load_ns // 2),
+        "three quarters": whole_ms(load_ns * 3 // 4),
+    }
+    for change in sorted(ends, key=ends.__getitem__):
+        if LEAST_LOAD_NS <= ends[change] < load_ns:
+            yield Proposal(change, partial(_until, failure.plan, ends[change]))
 
 
-def _later_begin(failure: FailedPlan) -> Plans:
-    """Keeps only the last seconds of a script, so that further trials are faster.
+def _until(plan: Plan, end_ns: int) -> Plan:
+    return cut_out(plan, 0, end_ns, end_ns, lambda time_ns: min(time_ns, end_ns))
 
-    A fault that would already be active at this time begins with the load.
-    """
-    plan, limit_ns = failure.plan, _load_ns(failure.plan)
+
+def _later_begin(failure: FailedPlan) -> Proposals:
+    """Keeps only the last seconds of a script, so that further trials are faster."""
+    if failure.plan.script is None:
+        return
     for back_ns in (SECOND, 3 * SECOND, 9 * SECOND):
         start_ns = whole_ms(failure.at_ns - back_ns)
-        if plan.script is not None and start_ns >= LEAST_LOAD_NS:
-            load_ns = max(LEAST_LOAD_NS, limit_ns - start_ns)
-            yield cut_out(plan, start_ns, limit_ns, load_ns, partial(_since, start_ns))
+        if start_ns >= LEAST_LOAD_NS and _load_ns(failure.plan) > LEAST_LOAD_NS:
+            yield Proposal(back_ns, partial(_since, failure.plan, start_ns))
 
 
-def _since(start_ns: int, time_ns: int) -> int:
-    return max(0, time_ns - start_ns)
+def _since(plan: Plan, start_ns: int) -> Plan:
+    """A fault that would already be active at this time begins with the load."""
+    end_ns = _load_ns(plan)
+    load_ns = max(LEAST_LOAD_NS, end_ns - start_ns)
+    return cut_out(plan, start_ns, end_ns, load_ns, lambda time_ns: max(0, time_ns - start_ns))
 
 
-def _shorter_gaps(failure: FailedPlan) -> Plans:
+def _shorter_gaps(failure: FailedPlan) -> Proposals:
     """Shortens the times in which nothing is planned."""
-    gaps_ns = 100 * MILLISECOND, 500 * MILLISECOND, 2 * SECOND
-    return (_with_gaps_up_to(failure.plan, gap_ns) for gap_ns in gaps_ns)
+    for gap_ns in (100 * MILLISECOND, 500 * MILLISECOND, 2 * SECOND):
+        yield Proposal(gap_ns, partial(_with_gaps_up_to, failure.plan, gap_ns))
+
+
+def _without_long_gaps(plan: Plan) -> Plan:
+    return _with_gaps_up_to(plan, LEAST_LOAD_NS) or plan
 
 
 def _with_gaps_up_to(plan: Plan, gap_ns: int) -> Plan | None:
@@ -280,60 +288,58 @@ def _with_gaps_up_to(plan: Plan, gap_ns: int) -> Plan | None:
     """
     if plan.script is None:
         return None
-    times = {0, *(item.at_ns for item in plan.script.calls)}
+    times = {0} | {item.at_ns for item in plan.script.calls}
     for step in plan.schedule:
         times |= {step.at_ns, step.at_ns + step.duration_ns}
-    new_times: dict[int, int] = {}
-    before = now = 0
-    for time_ns in sorted(times):
-        now += min(time_ns - before, gap_ns)
-        before, new_times[time_ns] = time_ns, now
-    load_ns = max(LEAST_LOAD_NS, whole_ms(now + AFTER_NS))
+    new_times = {0: 0}
+    for before_ns, time_ns in pairwise(sorted(times)):
+        new_times[time_ns] = new_times[before_ns] + min(time_ns - before_ns, gap_ns)
+    last_ns = max(times)
+    load_ns = max(LEAST_LOAD_NS, whole_ms(new_times[last_ns] + AFTER_NS))
     if load_ns >= _load_ns(plan):
         return None
-    return cut_out(plan, 0, before + 1, load_ns, new_times.__getitem__)
+    return cut_out(plan, 0, last_ns + 1, load_ns, new_times.__getitem__)
 
 
 def _load_ns(plan: Plan) -> int:
     return round(plan.spec.time_limit_s * SECOND)
 
 
-def _shorter_faults(search: _Search) -> Iterator[Plans]:
-    for place in range(len(search.failure.plan.schedule)):
-        yield from _again(partial(_halved, place))(search)
+def _shorter_faults(failure: FailedPlan) -> Proposals:
+    for place, step in enumerate(failure.plan.schedule):
+        yield Proposal(step.id, partial(_halved, failure.plan, place))
 
 
-def _halved(place: int, failure: FailedPlan) -> Plans:
-    schedule = [*failure.plan.schedule]
-    if (half := whole_ms(schedule[place].duration_ns // 2)) >= SHORTEST_FAULT_NS:
-        schedule[place] = replace(schedule[place], duration_ns=half)
-        yield replace_parts(failure.plan, schedule=schedule)
+def _halved(plan: Plan, place: int) -> Plan | None:
+    """The plan in which one fault lasts half as long. None if that would be too short."""
+    schedule = list(plan.schedule)
+    half_ns = whole_ms(schedule[place].duration_ns // 2)
+    if half_ns < SHORTEST_FAULT_NS:
+        return None
+    schedule[place] = replace(schedule[place], duration_ns=half_ns)
+    return replace_parts(plan, schedule=schedule)
 
 
-_FEWER_FAULTS = ("fewer faults", _fewer_in("schedule"))
-_EARLIER_END = ("an earlier end", _once(_earlier_end))
-_ONE_KEY = ("one key", _once(_one_key))
-_COARSE: Sequence[tuple[str, Way]] = (
-    ("one fault point", _once(_one_suspect)),
+_STAGES: Sequence[tuple[str, Callable[[FailedPlan], Proposals]]] = (
+    ("one fault point", _one_suspect),
     ("holds at fewer functions", _fewer_holds),
-    _ONE_KEY,
-    ("the calls of the proof", _once(_only_proof)),
-    _EARLIER_END,
-    _FEWER_FAULTS,
-    _EARLIER_END,
-    ("recorded calls", _once(_as_script)),
-    _ONE_KEY,
-    ("a later beginning", _once(_later_begin)),
-)
-_FINE: Sequence[tuple[str, Way]] = (
-    ("fewer clients", _fewer(lambda plan: range(len(script_in(plan).clients)), _only_clients)),
-    _FEWER_FAULTS,
-    ("fewer final reads", _fewer_in("final")),
-    ("fewer keys", _fewer(_keys, _only_keys)),
-    ("fewer calls", _fewer_in("calls")),
-    ("fewer steps", _fewer(_steps, _only_steps)),
-    ("fewer nodes", _again(_fewer_nodes)),
-    _EARLIER_END,
-    ("shorter pauses", _once(_shorter_gaps)),
+    ("one key", _one_key),
+    ("the calls of the proof", _only_proof),
+    ("an earlier end", _earlier_end),
+    ("fewer faults", _fewer_faults),
+    ("an earlier end", _earlier_end),
+    ("recorded calls", _as_script),
+    ("one key", _one_key),
+    ("a later beginning", _later_begin),
+    ("fewer clients", _fewer_clients),
+    ("fewer faults", _fewer_faults),
+    ("fewer final reads", _fewer_final_reads),
+    ("fewer keys", _fewer_keys),
+    ("fewer calls", _fewer_calls),
+    ("fewer steps", _fewer_steps),
+    ("fewer nodes", _fewer_nodes),
+    ("an earlier end", _earlier_end),
+    ("shorter pauses", _shorter_gaps),
     ("shorter faults", _shorter_faults),
 )
+"""A stage comes again where the ones before it give it a new chance."""

@@ -1,4 +1,4 @@
-"""The trials of a failed walk so far. Several of them can take place at a time."""
+"""The trials of a reduction so far. Several of them can take place at a time."""
 
 from __future__ import annotations
 
@@ -61,33 +61,40 @@ class TrialLog:
     every: list[Trial] = field(default_factory=list)
     _by_plan: dict[_Key, list[Trial]] = field(default_factory=dict)
 
+    def reseeded(self, plan: Plan) -> Plan:
+        """The plan with the seed of its next run."""
+        return seeded(plan, len(self.of(plan)))
+
     def begin(self, plan: Plan, change: str) -> Trial:
-        """Adds a trial."""
-        earlier = self.of(plan)
+        """Adds a trial with the next seed."""
+        return self.add(self.reseeded(plan), change)
+
+    def add(self, plan: Plan, change: str) -> Trial:
+        """Adds a trial whose plan has its seed already."""
         numbers = frozenset(step.number for step in steps_in(plan, self.walk))
-        trial = Trial(seeded(plan, len(earlier)), change, numbers)
-        earlier.append(trial)
+        trial = Trial(plan, change, numbers)
+        self.of(plan).append(trial)
         self.every.append(trial)
         return trial
 
     def of(self, plan: Plan) -> list[Trial]:
         """The trials with the same faults and nodes as a plan."""
-        return self._by_plan.setdefault(self._key(plan), [])
+        return self._by_plan.setdefault(self.key(plan), [])
 
     def with_all_of(self, plan: Plan, lacking: Step | None = None) -> list[Trial]:
         """The trials with all steps of a plan, and perhaps with others, except ``lacking``."""
-        wanted = self._key(plan)
-        return [
-            trial
-            for key, trials in self._by_plan.items()
-            if key.setting == wanted.setting and {*wanted.steps} <= {*key.steps}
-            if not (lacking and _as_planned(lacking) in key.steps)
-            for trial in trials
-        ]
+        wanted = self.key(plan)
+        found: list[Trial] = []
+        for key, trials in self._by_plan.items():
+            has_all = key.setting == wanted.setting and set(wanted.steps) <= set(key.steps)
+            is_excluded = lacking is not None and _as_planned(lacking) in key.steps
+            if has_all and not is_excluded:
+                found += trials
+        return found
 
     def has_passed(self, plan: Plan) -> bool:
         """Whether a trial with just these steps has passed, with any number of rounds."""
-        wanted = self._key(plan)
+        wanted = self.key(plan)
         return any(
             rate_of(trials).passed
             for key, trials in self._by_plan.items()
@@ -95,18 +102,24 @@ class TrialLog:
         )
 
     def counts(self, plan: Plan) -> Rate:
+        """What the trials of a plan have shown."""
         return rate_of(self.of(plan))
 
-    def _key(self, plan: Plan) -> _Key:
-        steps = tuple(map(_as_planned, needless_heal_removed(steps_in(plan, self.walk))))
-        others = tuple(step.id for step in plan.schedule if step.id != self.walk)
+    def key(self, plan: Plan) -> _Key:
+        """Is equal for plans that share their trials."""
+        steps = needless_heal_removed(steps_in(plan, self.walk))
+        other_faults = tuple(step.id for step in plan.schedule if step.id != self.walk)
         load = () if steps else (plan.spec.nemeses, plan.spec.time_limit_s)
-        return _Key(steps, rounds_in(plan, self.walk), (others, load, plan.nodes, plan.added_syncs))
+        return _Key(
+            steps=tuple(map(_as_planned, steps)),
+            rounds=rounds_in(plan, self.walk),
+            setting=(other_faults, load, plan.nodes, plan.added_syncs),
+        )
 
 
 def needless_heal_removed(steps: list[Step]) -> list[Step]:
     """A walk heals the cluster after its last step anyway."""
-    is_plain = steps[1:] and isinstance(steps[-1], Heal) and not steps[-1].floods
+    is_plain = len(steps) > 1 and isinstance(steps[-1], Heal) and not steps[-1].floods
     return steps[:-1] if is_plain else steps
 
 

@@ -75,7 +75,9 @@ class Needs:
     """
 
     def __init__(self, varied: Variations, trials: TrialLog, syncs: Sequence[Diagnosis]) -> None:
-        self._varied, self._failure, self._trials = varied, varied.failure, trials
+        self.failure = varied.failure
+        self._varied = varied
+        self._trials = trials
         self._tests = {step: [*self._tests_of(step)] for step in self._varied.steps}
         self._fixes = {
             sync: _Test(self._varied.same().with_syncs(sync.added_syncs))
@@ -88,15 +90,15 @@ class Needs:
 
     def _number(self, step: Step) -> int:
         """Its number in the story of the reduced run, in the round with the violation if it can."""
-        taken = self._failure.before_violation
-        planned = (self._failure.offset + step.number, step.number)
+        taken = self.failure.before_violation
+        planned = (self.failure.offset + step.number, step.number)
         return next((taken.index(number) + 1 for number in planned if number in taken), 0)
 
     @property
     def _measured(self) -> Variations:
         """The time may have ended before a repetition with several rounds."""
         has_runs = self._trials.counts(self._varied.same()).tried
-        return self._varied if has_runs else Variations(self._failure)
+        return self._varied if has_runs else Variations(self.failure)
 
     @property
     def rate(self) -> Rate:
@@ -201,7 +203,7 @@ class Needs:
     @property
     def cause(self) -> str:
         """A sentence with the steps that are needed. Empty if the tests have shown none."""
-        if not self._failure.plan.schedule:
+        if not self.failure.plan.schedule:
             return "It needs no fault."
         needed = [
             f"{self._varied.subject(self._mildest(step))} ({self._name(step)})"

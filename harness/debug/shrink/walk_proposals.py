@@ -1,4 +1,4 @@
-"""Reduces a failing walk to the steps that are needed.
+"""Proposes walks with fewer and simpler steps.
 
 A trial on real nodes takes seconds, and shows a race only sometimes. So the search first tries the
 few steps that probably matter: those since the node that shows the violation left, those since all
@@ -14,18 +14,17 @@ The load never becomes a script, because a walk makes its own calls.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import accumulate
+from collections.abc import Iterator
+from dataclasses import dataclass
 from math import prod
-from operator import mul
+from typing import NamedTuple
 
-from harness.analysis.reducer import Search
+from harness.analysis.proposals import given
+from harness.analysis.reducer import Proposal
 from harness.core.plan import Plan
-from harness.debug.shrink.failed_plan import FailedPlan, Observer
-from harness.debug.shrink.plan_proposals import plan_candidates
-from harness.debug.shrink.trial_log import Trial, TrialLog, seeded
+from harness.debug.shrink.trial_log import TrialLog
 from harness.debug.shrink.walk_variations import Variations
-from harness.debug.walk_plans import rounds_in, steps_in
+from harness.debug.walk_plans import rounds_in
 from harness.debug.wanted import Shown
 from harness.nemesis.walk.steps import Step
 
@@ -33,178 +32,168 @@ FEWEST_LAST = 8
 """If the likely steps are not enough, the last steps are tried: this many, twice as many, …"""
 USUALLY_NEEDED = 3
 """The number of steps that a violation is expected to need."""
-UNSUSPECTED, SPARED, CERTAIN = 0.3, 0.02, 0.9
-"""A factor for the chance of a step that is not suspected, and the bounds of all chances."""
-USUAL_RATE, RARE_RATE = 0.8, 0.3
-"""The assumed chances that one round of all needed steps fails."""
-GUESS, REPETITION = "the likely steps", "a repetition"
+UNSUSPECTED = 0.3
+"""A factor for the chance of a step that is not suspected."""
+LOWEST_CHANCE = 0.02
+HIGHEST_CHANCE = 0.9
+USUAL_RATE = 0.8
+"""The assumed chance that one round of all needed steps fails."""
+RARE_RATE = 0.3
+"""The same for a rare violation."""
+GUESS = "the likely steps"
+REPETITION = "a repetition"
 
 
-class PlanSearch(Search[FailedPlan, Trial]):
-    """Chooses smaller plans: first those with fewer steps, and then those without a walk.
+class _Candidate(NamedTuple):
+    """A plan, and the number of runs that it may have at this place of the order."""
 
-    A plan gets up to ``each`` runs. All walks get their first run before any gets its second,
-    because most plans that can fail do so at once. If the search ``repeats``, it also finds out
-    whether the violation is rare, and keeps all calls, because fewer would make it rarer.
+    change: str
+    plan: Plan
+    runs: int
+
+
+@dataclass(frozen=True, slots=True)
+class WalkProposer:
+    """Proposes the next trials of a failed walk, from the results of all earlier ones.
+
+    All plans get their first run before any gets its second, because most plans that can fail do
+    so at once.
 
     Attributes:
-        failure: the smallest one so far. Its plan has the steps that were really taken.
-        examples: the failures of trials that were the smallest one in their time.
-        is_rare: whether a run with all needed steps has passed them once.
-        is_closed: if this is set, it chooses no more plans, and keeps the steps of its failure.
+        each: the most runs of one plan.
+        has_failed: whether any trial has failed.
+        keeps_rate: whether the result must fail often. Its steps then keep the details that no
+            cause can name, because these may make the violation more likely.
     """
 
-    def __init__(
-        self, first: FailedPlan, each: int, observer: Observer, *, repeats: bool = False
-    ) -> None:
-        super().__init__(first, self._lists())
-        self.trials = TrialLog(first.walk)
-        self.is_rare = self.is_closed = False
-        self.each, self._observer, self._repeats = each, observer, repeats
-        self._bases: dict[Trial, FailedPlan] = {}
-        self.examples: list[FailedPlan] = []
+    varied: Variations
+    trials: TrialLog
+    each: int
+    has_failed: bool
+    keeps_rate: bool
 
-    @property
-    def has_repeated(self) -> bool:
-        """Whether a trial has failed."""
-        return bool(self.examples)
-
-    @property
-    def variations(self) -> Variations:
-        """Nothing is known about the rate before the first trial has failed."""
-        is_open = self._repeats and not self.has_repeated
-        return Variations(self.failure, self.is_rare or is_open)
-
-    def _lists(self) -> Iterator[Iterable[Trial | None]]:
-        while self.failure.walk or self._repeats:
-            yield [self._of_walk()]  # Each result changes the chances of all steps.
-        for plans in plan_candidates(self, self._observer):
-            runs = (seeded(plan, run) for plan in plans if plan for run in range(self.each))
-            yield (Trial(plan, "", frozenset()) for plan in runs)
-
-    def _of_walk(self) -> Trial | None:
-        """Begins a trial. None if none is left, at least until another one has ended."""
-        if self.is_closed or not self.failure.walk:
-            return None
+    def proposals(self) -> Iterator[Proposal[Plan]]:
+        """Each plan that needs a further run, with the seed of this run."""
         for change, plan, runs in self._candidates():
-            if len(self.trials.of(plan)) < runs:
-                trial = self.trials.begin(plan, change)
-                self._bases[trial] = self.failure
-                return trial
-        return None
+            earlier = len(self.trials.of(plan))
+            if earlier < runs:
+                yield given((self.trials.key(plan), earlier), self.trials.reseeded(plan), change)
 
-    def learn(self, trial: Trial, shown: Shown, found: FailedPlan | None) -> None:
-        """``found`` is the trial's failure, if it may replace the original one."""
-        if not (self.failure.walk or self._repeats):
-            self.failure = found or self.failure
+    @property
+    def _is_rare(self) -> bool:
+        """Before the first failure, the variations only assume that it is."""
+        return self.has_failed and self.varied.is_rare
+
+    def _candidates(self) -> Iterator[_Candidate]:
+        varied = self.varied
+        if not varied.steps:  # A run that was cut short has none.
+            yield _Candidate("recorded steps", varied.failure.plan, self.each)
             return
-        trial.shown = shown
-        trial.is_prompt = found is not None and not Variations(found).is_late
-        is_repetition = self.has_repeated and trial in self.trials.of(self.variations.same())
-        if not found:
-            self.is_rare |= self._repeats and trial.change == REPETITION and shown is not Shown.SAME
-        elif is_repetition and _size(found) == _size(self.failure):
-            place = [one is self.failure for one in self.examples].index(True)
-            self.failure = self.examples[place] = min(self.failure, found, key=_length)
-        elif not self.is_closed and self._is_progress(trial, found):
-            self.failure, trial.is_chosen = found, True
-            self.examples.append(found)
-            self.is_rare |= Variations(found).is_late
-            self._observer(trial.change, found)
-
-    def _is_progress(self, trial: Trial, found: FailedPlan) -> bool:
-        if not self.has_repeated and not steps_in(self.failure.plan, self.failure.walk):
-            return True
-        old, new = _size(self.failure), _size(found)
-        is_variation = self._bases.get(trial) is self.failure
-        return new < old or (new == old and (is_variation or not self.has_repeated))
-
-    def _candidates(self) -> Iterator[tuple[str, Plan, int]]:
-        """Each change with its plan, and the number of runs that this may have had."""
-        failure, varied = self.failure, self.variations
-        steps = varied.steps
-        if not steps:  # A run that was cut short has none.
-            yield "recorded steps", failure.plan, self.each
-            return
-        if failure.plan.simulated:
-            yield "no walk", varied.only(()), 1
-        if not self.has_repeated:
-            yield from self._guesses(varied)
-        elif self._repeats and not (self.is_rare or self.trials.counts(varied.same()).begun):
-            yield REPETITION, varied.same(), len(self.trials.of(varied.same())) + 1
-        chances = self._chances(steps)
-        unlikely = sorted(steps, key=chances.__getitem__)
+        if varied.failure.plan.simulated:
+            yield _Candidate("no walk", varied.only(()), 1)
+        if self.has_failed:
+            yield from self._repetition()
+        else:
+            yield from self._guesses()
+        chances = self._chances()
         for runs in range(1, self.each + 1):
-            for change, plan in _changes(varied, unlikely, _best_count(unlikely, chances)):
-                yield change, plan, runs
-            yield from (("a simpler step", plan, runs) for plan in self._simpler(varied))
+            for change, plan in self._smaller(chances):
+                yield _Candidate(change, plan, runs)
+            for plan in self._simpler():
+                yield _Candidate("a simpler step", plan, runs)
 
-    def _simpler(self, varied: Variations) -> Iterator[Plan]:
-        """A detail that a violation does not need may still make it more likely."""
-        forms = varied.softer if self._repeats else varied.simpler
-        for step in () if self.is_rare else varied.steps:
-            yield from (plan for _, plan in forms(step))
+    def _repetition(self) -> Iterator[_Candidate]:
+        """One repetition of each failure shows whether the violation is rare."""
+        same = self.varied.same()
+        if self.keeps_rate and not self._is_rare and not self.trials.counts(same).begun:
+            yield _Candidate(REPETITION, same, len(self.trials.of(same)) + 1)
 
-    def _guesses(self, varied: Variations) -> Iterator[tuple[str, Plan, int]]:
+    def _guesses(self) -> list[_Candidate]:
         """Each guess gets about the same time, so a short one is repeated before a long one."""
-        before = self.failure.before_violation
-        last, count = [before], FEWEST_LAST
-        while count < len(before):
-            last.append(before[-count:])
-            count *= 2
+        varied = self.varied
         guesses = [
             [step for step in varied.steps if step.number in numbers]
-            for numbers in (*self.failure.likely, *last)
+            for numbers in self._guessed_numbers()
         ]
         turns = [(steps, runs) for runs in range(1, self.each + 1) for steps in guesses if steps]
-        turns.sort(key=lambda turn: len(turn[0]) * varied.rounds(len(turn[0])) * turn[1])
-        for steps, runs in turns:
-            yield GUESS, varied.only(steps), runs
 
-    def _chances(self, steps: list[Step]) -> dict[Step, float]:
+        def steps_taken(turn: tuple[list[Step], int]) -> int:
+            steps, runs = turn
+            return len(steps) * varied.rounds(len(steps)) * runs
+
+        turns.sort(key=steps_taken)
+        return [_Candidate(GUESS, varied.only(steps), runs) for steps, runs in turns]
+
+    def _guessed_numbers(self) -> Iterator[tuple[int, ...]]:
+        """The likely steps, all steps, and the last 8, 16, … steps."""
+        failure = self.varied.failure
+        yield from failure.likely
+        yield failure.before_violation
+        count = FEWEST_LAST
+        while count < len(failure.before_violation):
+            yield failure.before_violation[-count:]
+            count *= 2
+
+    def _smaller(self, chances: dict[Step, float]) -> Iterator[tuple[str, Plan]]:
+        """The plans with fewer faults, steps or nodes. The least likely steps go first."""
+        varied = self.varied
+        for plan in varied.fewer_faults():
+            yield "fewer faults", plan
+        steps = sorted(varied.steps, key=chances.__getitem__)
+        count = _best_count([chances[step] for step in steps])
+        if count > 1:
+            yield "fewer steps", varied.without(*steps[:count])
+        if len(steps) > 1:
+            for step in steps:
+                yield "fewer steps", varied.without(step)
+        harmful = [step for step in steps if step.ways]
+        has_other_faults = len(varied.failure.plan.schedule) > 1
+        if len(harmful) <= 1 or has_other_faults:
+            yield "no walk", varied.only(())
+        for plan in varied.fewer_nodes():
+            yield "fewer nodes", plan
+
+    def _simpler(self) -> Iterator[Plan]:
+        """A rare violation keeps all details, because they may make it more likely."""
+        if self._is_rare:
+            return
+        forms = self.varied.softer if self.keeps_rate else self.varied.simpler
+        for step in self.varied.steps:
+            for _, plan in forms(step):
+                yield plan
+
+    def _chances(self) -> dict[Step, float]:
         """For each step, the chance that the violation needs it."""
-        suspected = self.failure.likely[0] if self.failure.likely else ()
-        usual = min(0.5, USUALLY_NEEDED / (len(suspected) or len(steps)))
-        chances = {
-            step: usual * (UNSUSPECTED if suspected and step.number not in suspected else 1)
-            for step in steps
-        }
+        chances = self._prior_chances()
         for trial in self.trials.every:
-            missing = [step for step in steps if step.number not in trial.numbers]
+            missing = [step for step in chances if step.number not in trial.numbers]
             if trial.shown is Shown.SAME and not trial.is_other:
-                chances |= dict.fromkeys(missing, SPARED)
-            elif trial.plan.nodes == self.failure.plan.nodes:
-                rounds = rounds_in(trial.plan, self.trials.walk)
-                rate = 1 - (1 - RARE_RATE) ** rounds if self.is_rare else USUAL_RATE
-                passing = 1 - rate * prod(1 - chances[step] for step in missing)
-                chances |= {step: min(CERTAIN, chances[step] / passing) for step in missing}
+                chances |= dict.fromkeys(missing, LOWEST_CHANCE)
+            elif trial.plan.nodes == self.varied.failure.plan.nodes:
+                # Bayes' rule. The trial has passed, or is assumed to pass.
+                none_is_needed = prod(1 - chances[step] for step in missing)
+                passes = 1 - none_is_needed * self._assumed_rate(trial.plan)
+                chances |= {step: min(HIGHEST_CHANCE, chances[step] / passes) for step in missing}
         return chances
 
+    def _prior_chances(self) -> dict[Step, float]:
+        steps = self.varied.steps
+        likely = self.varied.failure.likely
+        suspected = likely[0] if likely and likely[0] else [step.number for step in steps]
+        usual = min(0.5, USUALLY_NEEDED / len(suspected))
+        return {step: usual if step.number in suspected else usual * UNSUSPECTED for step in steps}
 
-def _changes(varied: Variations, unlikely: list[Step], count: int) -> Iterator[tuple[str, Plan]]:
-    """``unlikely`` has all steps, and the first ``count`` of them are left out together."""
-    plan = varied.failure.plan
-    yield from (("fewer faults", fewer) for fewer in varied.fewer_faults())
-    if count > 1:
-        yield "fewer steps", varied.without(*unlikely[:count])
-    if unlikely[1:]:
-        yield from (("fewer steps", varied.without(step)) for step in unlikely)
-    if sum(bool(step.ways) for step in unlikely) <= 1 or plan.schedule[1:]:
-        yield "no walk", varied.only(())
-    yield from (("fewer nodes", fewer) for fewer in varied.fewer_nodes())
+    def _assumed_rate(self, plan: Plan) -> float:
+        """The chance that a plan fails if it has all needed steps."""
+        if not self._is_rare:
+            return USUAL_RATE
+        return 1 - (1 - RARE_RATE) ** rounds_in(plan, self.trials.walk)
 
 
-def _best_count(unlikely: list[Step], chances: dict[Step, float]) -> int:
+def _best_count(chances: list[float]) -> int:
     """How many of the first steps to leave out, so that the expected gain is greatest."""
-    unneeded = accumulate((1 - chances[step] for step in unlikely[:-1]), mul)
-    gains = {count: count * chance for count, chance in enumerate(unneeded, 1)}
-    return max(gains, key=gains.__getitem__, default=0)
 
+    def gain(count: int) -> float:
+        return count * prod(1 - chance for chance in chances[:count])
 
-def _length(failure: FailedPlan) -> tuple[int, int]:
-    """Of runs with the same steps, the best example has the earliest violation and end."""
-    return len(failure.before_violation), failure.sizes().get("step", 0)
-
-
-def _size(failure: FailedPlan) -> tuple[int, int, int]:
-    return len(Variations(failure).steps), len(failure.plan.schedule), len(failure.plan.nodes)
+    return max(range(1, len(chances)), key=gain, default=0)

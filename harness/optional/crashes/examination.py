@@ -15,11 +15,13 @@ The number of trials is limited, but their time is not, because the cause gives 
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import pairwise
 
 from harness.agent.disk.points import left_over, pattern_of
+from harness.analysis.proposals import given
+from harness.analysis.reducer import Proposal, Reducer
 from harness.core.capabilities.crash_states import (
     CUT_WRITE,
     KILL,
@@ -159,18 +161,17 @@ class Examination(Reduction):
     async def _needed_syncs(self, depth: int, lost: list[Site]) -> list[str]:
         """A least set of names of operations whose syncs remove the failure. Early ones stay."""
         life = self.last.lineage()[depth].life
-        names = [*dict.fromkeys(site.change.name for site in lost)]
+        names = tuple(dict.fromkeys(site.change.name for site in lost))
 
-        async def suffice(some: list[str]) -> bool:
-            return await self.passes(
-                self.varied(depth, replace(life, synced=life.synced | {*some}, is_early=False))
-            )
+        async def if_enough(some: tuple[str, ...]) -> tuple[str, ...] | None:
+            repaired = replace(life, synced=life.synced | set(some), is_early=False)
+            return some if await self.passes(self.varied(depth, repaired)) else None
 
-        needed = names
-        for name in reversed(names):
-            if (fewer := [other for other in needed if other != name]) and await suffice(fewer):
-                needed = fewer
-        return needed if needed is not names or (names and await suffice(names)) else []
+        needed = await Reducer(names, _fewer_names, one_round=True).run_async(if_enough)
+        is_tested = needed != names
+        if is_tested or (names and await if_enough(names)):
+            return list(needed)
+        return []
 
     async def _has_place_for_sync(self, depth: int, site: Site) -> bool:
         """Whether the same loss is harmless between an operation and its added sync."""
@@ -279,3 +280,10 @@ def _just_after(site: Site, state: CrashState) -> CrashState:
     state = state._replace(position=site.position + 1)
     is_of_file = state.file and state.kind != NAMES
     return state._replace(file=pattern_of(site.change.path)) if is_of_file else state
+
+
+def _fewer_names(names: tuple[str, ...]) -> Iterator[Proposal[tuple[str, ...]]]:
+    """Proposes to leave out each name, from the last on. One name always stays."""
+    if len(names) > 1:
+        for name in reversed(names):
+            yield given(name, tuple(other for other in names if other != name))

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
-from copy import copy
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
 
-from harness.analysis.reducer import Search
+from harness.analysis.reducer import Reducer
 from harness.core.capabilities.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.verdict import LIVENESS
-from harness.optional.crashes.cases import LAST_LIFE, Case
+from harness.optional.crashes.cases import Case
 from harness.optional.crashes.causes import is_violation, symptom
+from harness.optional.crashes.proposals import MilderCrash, crash_proposals, varied
 from harness.optional.crashes.servers import Servers
-from harness.optional.crashes.timeline import END, READ, STOP, Life, Timeline
+from harness.optional.crashes.timeline import Life, Timeline
 
 MOST_MILDER = 12
 """How many milder states are tried in the place of one that has failed."""
@@ -34,121 +36,103 @@ class Reduction:
         attempt: Callable[[Case, Timeline, bool], Awaitable[Timeline]],
     ) -> None:
         """``attempt`` gets a case, a timeline whose logs must stay, and whether to be patient."""
-        self.servers, self.last = servers, last
+        self.servers = servers
+        self.last = last
         self._attempt = attempt
+        self._milder_lives: dict[tuple[Timeline, int], list[Life]] = {}
 
     def varied(self, depth: int, life: Life, base: Timeline | None = None) -> Case:
         """The failure with another life at a depth of its lineage."""
-        lineage = self.last.lineage()
-        later = (timeline.life for timeline in lineage[depth + 1 :])
-        return Case(base or lineage[depth - 1], (life, *later))
+        return varied(self.last, depth, life, base)
 
     async def trial(self, case: Case) -> Timeline:
         """Carries out a case. A new kind of timeout is checked again, in case of slowness."""
         result = await self._attempt(case, self.last, False)
-        failure, known = result.failure, self.last.failure
-        assert known
-        is_timeout = failure and failure.result.checker == LIVENESS and not failure.exited
-        if failure and is_timeout and symptom(failure.result) != symptom(known.result):
+        if self._is_new_timeout(result):
             return await self._attempt(case, self.last, True)
         return result
+
+    def _is_new_timeout(self, result: Timeline) -> bool:
+        failure = result.failure
+        if not failure or failure.exited or failure.result.checker != LIVENESS:
+            return False
+        assert self.last.failure
+        return symptom(failure.result) != symptom(self.last.failure.result)
 
     async def passes(self, case: Case) -> bool:
         return not (await self.trial(case)).failure
 
     async def adopt(self, *cases: Case) -> bool:
         """Continues with the first of these cases that fails. Returns whether there is one."""
-        before, search = self.last, Search(self.last, [cases])
-        while case := search.next():
-            if is_violation(result := await self.trial(case)):
-                self.last = search.failure = result
-        return self.last is not before
+        for case in cases:
+            result = await self.trial(case)
+            if is_violation(result):
+                self.last = result
+                return True
+        return False
 
     def depths(self, fits: Callable[[Timeline], object]) -> list[int]:
         """The places of some lives in the lineage. The first life has no crash before it."""
         return [depth for depth, life in enumerate(self.last.lineage()) if depth and fits(life)]
 
     async def reduce(self, *, syncs: bool) -> None:
-        """Removes the error, weakens the crashes from the last on, and then omits the first."""
-        for depth in self.depths(lambda timeline: timeline.life.error):
-            unharmed = replace(self.last.lineage()[depth].life, error=None)
-            if not await self.adopt(self.varied(depth, unharmed)):
-                await self.adopt(*self._instead_of_error(depth))
-        for depth in reversed(self.depths(lambda timeline: timeline.life.state.kind != KILL)):
-            if depth < len(lineage := self.last.lineage()):
-                milder = (await self._milder(lineage[depth]))[: MOST_MILDER if syncs else 1]
-                await self.adopt(*(self.varied(depth, life) for life in milder))
-        lineage = self.last.lineage()
-        for depth in self.depths(lambda timeline: not timeline.life.is_plain)[:1]:
-            if lineage[depth] is not self.last and not self.servers.are_cluster:
-                await self.adopt(*self._without_first(lineage[depth], depth))
+        """Makes :attr:`last` as simple as possible. ``syncs`` is whether the load had any sync."""
+        propose = partial(
+            crash_proposals,
+            most_milder=MOST_MILDER if syncs else 1,
+            is_cluster=self.servers.are_cluster,
+        )
+        await Reducer(self.last, propose, one_round=True).run_async(self._failure_of)
 
-    def _instead_of_error(self, depth: int) -> Iterator[Case]:
-        """Power losses in its place, as it may only have ended the server, and a milder error."""
-        lineage = self.last.lineage()
-        hit, life = lineage[depth], lineage[depth].life
-        assert life.error
-        if (position := hit.failed_position()) is not None:
-            unharmed = copy(hit)
-            unharmed.life = replace(life, error=None)
-            first, *rest = [timeline.life for timeline in lineage[depth + 1 :]] or [LAST_LIFE]
-            for variant in 0, 1:  # It undoes everything unsynced, or only data.
-                state = CrashState(position, UNSYNCED, "", variant)
-                yield Case(unharmed, (replace(first, state=state, is_early=False), *rest))
-        if life.error.how == "short-then-full":
-            yield self.varied(depth, replace(life, error=replace(life.error, how="short")))
+    async def _failure_of(self, candidate: Case | MilderCrash) -> Timeline | None:
+        case = await self._case_of(candidate) if isinstance(candidate, MilderCrash) else candidate
+        return self.last if case and await self.adopt(case) else None
 
-    def _without_first(self, first: Timeline, depth: int) -> Iterator[Case]:
-        """Cases in which the first crash is left out, or is the end of a complete life."""
-        life, (start, *_), parent = first.life, self.last.lineage(), first.parent
-        assert parent
-        if life.error:  # A read may show its harm without a crash.
-            steps = (*(step for step in life.steps if step != STOP), READ)
-            yield Case(parent, (replace(life, steps=steps),))
-            return
-        second = self.last.lineage()[depth + 1].life
-        if not second.is_plain:
-            for position in _same_places(first, second.state, parent):
-                moved = replace(second, state=second.state._replace(position=position))
-                yield self.varied(depth + 1, moved, parent)
-        yield self.varied(depth, replace(life, state=CrashState(END), is_early=False), start)
+    async def _case_of(self, crash: MilderCrash) -> Case | None:
+        """None if there are not as many milder crashes."""
+        key = crash.failure, crash.depth
+        if key not in self._milder_lives:
+            self._milder_lives[key] = await self._milder(crash.failure.lineage()[crash.depth])
+        lives = self._milder_lives[key]
+        return self.varied(crash.depth, lives[crash.rank]) if crash.rank < len(lives) else None
 
     async def _milder(self, timeline: Timeline) -> list[Life]:
         """The crashes at the same position that assume less, the mildest first."""
-        life, parent, kinds, disk = (
-            timeline.life,
-            timeline.parent,
-            [*ASSUMPTIONS],
-            self.servers.disk,
-        )
-        assert parent
-
-        async def harshness(state: CrashState) -> tuple[bool, int, int]:
-            # A lost name or truncation takes along the later changes, and these may be the cause.
-            is_truncation = state.kind == UNSYNCED and state.variant
-            kind, lost = state.kind, 0
-            if state.file and (kind == NAMES or is_truncation):
-                fates = await disk.fates(parent.node, parent.log, parent.in_log(state), life.synced)
-                kind, lost = NAMES, sum(fate != "kept" for fate in fates.values())
-            return kind != KILL and not state.file, kinds.index(kind), lost
-
-        position = parent.position_of(life.state)
-        states = await self.servers.states(parent, position, position)
-        ranks = {state: await harshness(state) for state in (*states, life.state)}
+        life = timeline.life
+        assert timeline.parent
+        position = timeline.parent.position_of(life.state)
+        states = await self.servers.states(timeline.parent, position, position)
+        harshness = {state: await self._harshness(timeline, state) for state in states}
+        own = await self._harshness(timeline, life.state)
+        milder = [state for state in states if harshness[state] < own]
+        if life.state.kind == UNSYNCED:
+            milder = [state for state in milder if state.kind in (KILL, UNSYNCED, NAMES)]
+        milder.sort(key=lambda state: (harshness[state], state.kind != NAMES))
         return [
-            replace(life, state=state._replace(position=life.state.position))
-            for state in sorted(states, key=lambda state: (ranks[state], state.kind != NAMES))
-            if ranks[state] < ranks[life.state]
-            if state.kind in (KILL, UNSYNCED, NAMES) or life.state.kind != UNSYNCED
+            replace(life, state=state._replace(position=life.state.position)) for state in milder
         ]
 
+    async def _harshness(self, timeline: Timeline, state: CrashState) -> _Harshness:
+        """Rates a crash before a life."""
+        kinds = list(ASSUMPTIONS)
+        if not state.file:
+            return _Harshness(state.kind != KILL, kinds.index(state.kind))
+        is_truncation = state.kind == UNSYNCED and state.variant
+        if not (state.kind == NAMES or is_truncation):
+            return _Harshness(False, kinds.index(state.kind))
+        # A lost name or truncation takes along the later changes, and these may be the cause.
+        parent = timeline.parent
+        assert parent
+        fates = await self.servers.disk.fates(
+            parent.node, parent.log, parent.in_log(state), timeline.life.synced
+        )
+        lost = sum(fate != "kept" for fate in fates.values())
+        return _Harshness(False, kinds.index(NAMES), lost)
 
-def _same_places(life: Timeline, state: CrashState, other: Timeline) -> list[int]:
-    """The last position of another life that follows the same two operations as a state."""
 
-    def before(timeline: Timeline, position: int) -> list[str]:
-        return [change.name for change in timeline.files[max(0, position - 2) : position]]
+class _Harshness(NamedTuple):
+    """Orders crashes by how much they assume."""
 
-    place = before(life, life.position_of(state))
-    same = [at for at in range(len(other.files) + 1) if before(other, at) == place]
-    return same[-1:] or ([END] if state.position == END else [])
+    hits_all_files: bool
+    rank_of_kind: int
+    lost_changes: int = 0

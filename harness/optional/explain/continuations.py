@@ -36,7 +36,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.util.processors import cores
 from harness.core.util.rng import derive
 from harness.core.verdict import ExitCode
-from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.shrink.plan_search import SearchEnded
 from harness.debug.wanted import Wanted
 from harness.engine.prepared import Load
 from harness.engine.variation import generators, vary

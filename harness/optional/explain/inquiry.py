@@ -16,7 +16,7 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.util.files import replace_file
 from harness.core.verdict import Anomaly
-from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.shrink.plan_search import SearchEnded
 from harness.debug.wanted import Wanted, first_violation, wanted_of
 from harness.engine.prepared import Load, PreparedRun
 from harness.optional.explain import sentences

@@ -14,7 +14,7 @@ from time import monotonic
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import Plan
 from harness.core.units import SECOND
-from harness.debug.shrink.shrink import SearchEnded
+from harness.debug.shrink.plan_search import SearchEnded
 from harness.debug.wanted import Wanted
 from harness.optional.explain.continuations import result_of
 from harness.runs.execute import completed, run_quietly

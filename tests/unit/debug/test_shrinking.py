@@ -18,7 +18,7 @@ from harness.core.protocols import WorkloadOptions
 from harness.core.units import MILLISECOND, SECOND
 from harness.debug.shrink.failed_plan import FailedPlan
 from harness.debug.shrink.plan_proposals import SHORTEST_FAULT_NS
-from harness.debug.shrink.shrink import shrink
+from harness.debug.shrink.plan_search import shrink
 from harness.engine.clients.scripts import Scripted, script_of
 from harness.workloads.register import Register
 

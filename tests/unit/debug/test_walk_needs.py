@@ -22,9 +22,9 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.core.walks import ROUNDS
 from harness.debug.course import Course
 from harness.debug.shrink.failed_plan import FailedPlan
+from harness.debug.shrink.plan_search import PlanSearch
 from harness.debug.shrink.trial_log import TrialLog
 from harness.debug.shrink.walk_needs import Needs
-from harness.debug.shrink.walk_proposals import PlanSearch
 from harness.debug.shrink.walk_variations import Variations
 from harness.debug.walk_plans import steps_in, with_steps
 from harness.debug.wanted import Shown, wanted_of
@@ -32,7 +32,7 @@ from harness.nemesis.walk.steps import Compact, CrashInWrites, Heal, Miss, Stop
 from harness.nemesis.walk.steps.hop import Late
 from harness.optional.crashes.diagnoses import unsynced
 from harness.runs.plan.prepare import prepare
-from harness.series.reduction import repeatable as reducer
+from harness.series.reduction import repeatable
 from tests.support.walks import hop, numbered
 from tests.unit.reports import records
 
@@ -55,7 +55,7 @@ def failure_of(plan):
 def reduced(steps, result_of, *, jobs=4, syncs=(), closes=False):
     """Takes the trials in turn, as on real nodes. ``closes`` ends the search at its first find."""
     first = failure_of(with_steps(real_plan(), "WK1", numbered(steps)))
-    search, running = PlanSearch(first, 1, lambda *_: None, repeats=True), deque()
+    search, running = PlanSearch(first, 1, lambda *_: None, keeps_rate=True), deque()
 
     def needs():
         return Needs(search.variations, search.trials, syncs)
@@ -263,15 +263,19 @@ def reducer_after(
         prepare(RunSpec(runtime="sim", nodes=3, time_limit_s=5)).plan,
         cycle(plain),
     )
-    monkeypatch.setattr(reducer, "failure_of", lambda _wanted, plan, _record: failure_of(plan))
+    monkeypatch.setattr(repeatable, "failure_of", lambda _wanted, plan, _record: failure_of(plan))
     monkeypatch.setattr("harness.optional.crashes.suspects.suspected_syncs", lambda *_, **__: ())
     monkeypatch.setattr(Course, "of", lambda *_: Course())
     original = ended(findings.LOST_WRITE, "disk")
-    order = reducer.Order(original, wanted_of(original))
+    order = repeatable.Order(original, wanted_of(original))
     first = failure_of(with_steps(real_plan(), "WK1", numbered(ELECTION)))
     first = replace(first, likely=((2,),))
-    reduction = reducer.Reducer(
-        first, [plain_plan] if plain else [], order, reducer.Effort(limit_s=10**6), lambda *_: None
+    reduction = repeatable.RepeatableRun(
+        first,
+        [plain_plan] if plain else [],
+        order,
+        repeatable.Effort(limit_s=10**6),
+        lambda *_: None,
     )
     while plan := reduction.next():
         steps = steps_in(plan, "WK1")
@@ -366,6 +370,6 @@ def test_a_reduction_with_few_trials_says_how_long_it_would_need(monkeypatch):
     reduction = reducer_after(monkeypatch)
     assert not reduction.time_advice()
     del reduction.search.trials.every[4:]
-    monkeypatch.setattr(reducer.time, "monotonic", lambda: reduction._began + 120)
-    reduction._effort = reducer.Effort(limit_s=60)
+    monkeypatch.setattr(repeatable.time, "monotonic", lambda: reduction._began + 120)
+    reduction.effort = repeatable.Effort(limit_s=60)
     assert "only 4 trials. `harness shrink --budget 18m`" in reduction.time_advice()

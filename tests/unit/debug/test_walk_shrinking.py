@@ -9,7 +9,7 @@ from harness.core.faults import FaultSpec, FaultStep
 from harness.core.plan import Plan, RunSpec, Script
 from harness.core.units import SECOND
 from harness.debug.shrink.failed_plan import FailedPlan
-from harness.debug.shrink.shrink import shrink
+from harness.debug.shrink.plan_search import shrink
 from harness.debug.walk_plans import steps_in, with_steps
 from harness.nemesis.walk.steps import Ending, Heal, Late, Step, Stop
 from harness.runs.plan.prepare import prepare

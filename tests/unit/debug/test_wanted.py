@@ -14,7 +14,7 @@ from harness.core.server_assertions import ASSERTIONS, EVALUATED, UNREACHABLE
 from harness.core.verdict import IDLE, Anomaly, CheckResult, ExitCode, Verdict
 from harness.debug.bisect import trial as bisection
 from harness.debug.replay import _OfSteps
-from harness.debug.shrink.shrink import Trials
+from harness.debug.shrink.simulated_trials import SimulatedTrials
 from harness.debug.wanted import Shown, wanted_of
 from tests.unit.reports import records
 
@@ -57,11 +57,13 @@ class TestEachAnswer:
         assert wanted_of(LOSS).shown_in(ANSWERS[shown]) is shown
 
     def test_a_shrunk_run_needs_the_same_violation(self, shown, monkeypatch):
-        monkeypatch.setattr("harness.debug.shrink.shrink.prepare_again", lambda plan: plan)
         monkeypatch.setattr(
-            "harness.debug.shrink.shrink.run_quietly", lambda *_, **__: ANSWERS[shown]
+            "harness.debug.shrink.simulated_trials.prepare_again", lambda plan: plan
         )
-        failure = Trials(wanted_of(LOSS), None, float("inf")).once(records.PLAN)
+        monkeypatch.setattr(
+            "harness.debug.shrink.simulated_trials.run_quietly", lambda *_, **__: ANSWERS[shown]
+        )
+        failure = SimulatedTrials(wanted_of(LOSS), None, float("inf")).once(records.PLAN)
         assert (failure is not None) is (shown is Shown.SAME)
 
     def test_only_the_same_violation_repeats_a_run(self, shown):
