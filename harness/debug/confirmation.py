@@ -18,9 +18,10 @@ MEASURING = 10
 """The number of runs if the known rate is of no use."""
 LONGEST_MEASUREMENT = 12
 """A reduction repeats its reduced run at most this often."""
-FEW_UNCLEAR, UNCLEAR_EACH = 5, 2
-"""A confirmation allows the first number of runs that do not count, and the second for each one
-that does."""
+FEW_UNCLEAR = 5
+"""A confirmation allows this many runs that do not count."""
+UNCLEAR_EACH = 2
+"""It allows this many more for each run that counts."""
 
 
 class Answer(Enum):

@@ -7,7 +7,7 @@ So these calls are never required.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import NamedTuple
@@ -74,14 +74,10 @@ class Course:
         writes = [write for write in _writes(record) if write.start <= until_ns]
         writes = [write for write in writes if not _disturbing(record, write)]
         events = _events(record, faults, writes, by_id=bool(record.plan.shrunk_from))
-        if anomaly and anomaly.kind == FAILED_ASSERTION:
-            is_unreachable = anomaly.detail in listed_in(record.results, UNREACHABLE)
-            events[_REPORTED if is_unreachable else _evaluated(anomaly.detail)] = 1
-        said = (anomaly.message or anomaly.detail) if anomaly else ""
-        is_detected = anomaly and (anomaly.kind == DETECTED_BUG or is_report(said))
-        if is_detected and _has_detector(record):
-            events[_DETECTED] = 1
-        return cls(dict(events), *_steps_before(record, anomaly))
+        if anomaly:
+            events.update(_needed_to_see(record, anomaly))
+        steps, misses = _steps_before(record, anomaly)
+        return cls(dict(events), steps, misses)
 
     def with_any_amounts(self) -> Course:
         """The course for plans that have fewer steps, and therefore fewer events."""
@@ -103,15 +99,17 @@ class Course:
         return min(walks, default=Followed(1))
 
     def _slowness(self, missing: Mapping[str, int]) -> float:
+        """How many times as long a run must last to get enough writes. 0 if it lacks more."""
         if not all(event.startswith(WRITTEN) for event in missing):
             return 0
         return max(
-            ENOUGH * self.events[event] / (number or 1 / 2) for event, number in missing.items()
+            ENOUGH * self.events[event] / max(number, 0.5) for event, number in missing.items()
         )
 
     def _missing_events(self, record: RunRecord) -> dict[str, int]:
         """The events that a run has had too seldom, with their numbers."""
-        faults, writes = _planned_faults(record), _writes(record)
+        faults = _planned_faults(record)
+        writes = _writes(record)
         events = _events(record, faults, writes, by_id=True)
         events |= _events(record, faults, writes, by_id=False)
         events.update(map(_evaluated, listed_in(record.results, EVALUATED)))
@@ -120,15 +118,31 @@ class Course:
         return {one: events[one] for one, count in self.events.items() if 2 * events[one] <= count}
 
     def _walked(self, plan: Plan, walk: FaultRecord) -> Followed:
+        """Counts the rounds in which a walk has missed no more aims than the failed run."""
         if not (given := steps_in(plan, walk.id)):
             return Followed(1)  # It has chosen its own steps.
-        stride, rounds = stride_of(given), rounds_in(plan, walk.id)
-        excused, shortfalls = Counter(self.misses), dict[int, str]()
+        stride = stride_of(given)
+        rounds = rounds_in(plan, walk.id)
+        excused = Counter(self.misses)
+        shortfalls: dict[int, str] = {}  # the first one of each round
         for (number, words), count in Counter(misses_of(walk)).items():
-            done, step = divmod(number, stride)
-            if (step in self.steps or not self.steps) and count > excused[step, words]:
-                shortfalls.setdefault(done, f"in step {self.steps.get(step, step)}, {words}")
-        return Followed(rounds - len(shortfalls), next(iter(shortfalls.values()), ""))
+            round_number, step = divmod(number, stride)
+            is_required = step in self.steps or not self.steps
+            if is_required and count > excused[step, words]:
+                shown = self.steps.get(step, step)
+                shortfalls.setdefault(round_number, f"in step {shown}, {words}")
+        first = next(iter(shortfalls.values()), "")
+        return Followed(rounds - len(shortfalls), first)
+
+
+def _needed_to_see(record: RunRecord, anomaly: Anomaly) -> Iterator[str]:
+    """The events without which a run could have this violation, but not show it."""
+    if anomaly.kind == FAILED_ASSERTION:
+        is_unreachable = anomaly.detail in listed_in(record.results, UNREACHABLE)
+        yield _REPORTED if is_unreachable else _evaluated(anomaly.detail)
+    is_detected = anomaly.kind == DETECTED_BUG or is_report(anomaly.message or anomaly.detail)
+    if is_detected and _has_detector(record):
+        yield _DETECTED
 
 
 def _shortfall(event: str, then: int, now: int) -> str:
@@ -177,7 +191,8 @@ def _events(
     record: RunRecord, faults: Sequence[FaultRecord], writes: Sequence[Operation], *, by_id: bool
 ) -> Counter[str]:
     """A reduced run needs each of its faults. In a long one, any fault of a kind will do."""
-    events, since_ns = Counter({WRITTEN: len(writes)}), 0
+    events = Counter({WRITTEN: len(writes)})
+    since_ns = 0
     nodes = record.plan.nodes if record.plan else ()
     for fault in faults:
         name = f"{fault.kind} {fault.id}" if by_id else f"the fault {fault.kind}"
@@ -192,7 +207,7 @@ def _events(
             if leaders - spared_majority(fault, nodes):
                 events[f"another node took over during {name}"] += 1
         since_ns = began_ns
-    return +events
+    return +events  # without those that never happened
 
 
 def _has_detector(record: RunRecord) -> bool:
@@ -208,12 +223,15 @@ def _steps_before(
 ) -> tuple[dict[int, int], tuple[tuple[int, str], ...]]:
     """Each step counts as it went in the last round in which it was taken."""
     assert record.plan
-    steps, misses = dict[int, int](), dict[int, list[tuple[int, str]]]()
+    steps: dict[int, int] = {}
+    misses: dict[int, list[tuple[int, str]]] = {}
     for walk in walks_of(record.faults):
-        story, numbers = story_of([walk]), planned_numbers(walk)
+        story = story_of([walk])
+        numbers = planned_numbers(walk)
         is_repeated = rounds_in(record.plan, walk.id) > 1
         stride = stride_of(steps_in(record.plan, walk.id))
-        for scene in scenes_before(record, anomaly, story) if anomaly else story:
+        scenes = scenes_before(record, anomaly, story) if anomaly else story
+        for scene in scenes:
             number = numbers[scene.step]
             step = number % stride if is_repeated else number
             steps.setdefault(step, scene.step)

@@ -84,7 +84,8 @@ def note_shrunk(
     _store(smallest, _with(own, REPLAYS, rate))
     if is_same_code or is_same_system(original, smallest):
         repeats = _with(original.repeats, SHRUNK, rate)
-        folder, story = clean(path_words(smallest.folder)), steps.story(smallest, kept=False)
+        folder = clean(path_words(smallest.folder))
+        story = steps.story(smallest, kept=False)
         _store(original, replace(repeats, smallest=folder, steps=story, reduction=reduction))
 
 

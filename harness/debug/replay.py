@@ -48,9 +48,9 @@ class Replay(ABC):
     def __init__(self, then: RunRecord, plan: Plan) -> None:
         self._accepted = accepted_for(plan.spec.config)
         self.then = triage(then, self._accepted)
-        wanted = self.wanted = wanted_of(self.then) if worst_violation(self.then) else None
+        self.wanted = wanted_of(self.then) if worst_violation(self.then) else None
         # A lesser violation must not end the replay.
-        if not self.is_exact and wanted and not wanted.is_first(self.then):
+        if not self.is_exact and self.wanted and not self.wanted.is_first(self.then):
             plan = replace(plan, spec=replace(plan.spec, keep_going=True))
         self.plan = plan
 
@@ -89,7 +89,8 @@ class Replay(ABC):
         return (words, f"Another one showed: {kind_words(other.kind)}.") if other else (words,)
 
     def _same_answers(self, now: RunRecord) -> Replayed:
-        then, code = self.then, now.ending.command_exit_code
+        then = self.then
+        code = now.ending.command_exit_code
         first = divergence(self.plan, then.history, now.history, original=then.plan)
         if first is None:
             return Replayed(now, True, ("Every call had the same answer as before.",), code)
@@ -129,7 +130,8 @@ class _OfSteps(Replay):
     """Takes the steps of a walk on real nodes."""
 
     def compare(self, now: RunRecord) -> Replayed:
-        same, why = self._ends_alike(now), self._comparison(now)
+        same = self._ends_alike(now)
+        why = self._comparison(now)
         return Replayed(now, same, why, now.ending.command_exit_code)
 
 
@@ -140,7 +142,8 @@ class _OfCrash(Replay):
         return replace(super().prepare(), replays=self.then if self.then.crash else None)
 
     def compare(self, now: RunRecord) -> Replayed:
-        same, why = self._ends_alike(now), [f"The verdict {_verdicts(self.then, now)}."]
+        same = self._ends_alike(now)
+        why = [f"The verdict {_verdicts(self.then, now)}."]
         if not same and violations(self.then) and violations(now):
             why += self._comparison(now)
         return Replayed(now, same, tuple(why), now.ending.command_exit_code)
@@ -195,7 +198,8 @@ def divergence_words(first: Divergence) -> str:
     known = first.then or first.now
     node = "" if known is None or known.node is None else f" at {known.node}"
     who = "a final read" if first.client is None else f"client {first.client}"
-    then, now = _called(first.then), _called(first.now)
+    then = _called(first.then)
+    now = _called(first.now)
     return f"{who}{node} differs first: before, {then}; now, {now}"
 
 

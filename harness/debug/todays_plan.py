@@ -54,7 +54,9 @@ def todays_plan(plan: Plan) -> Updated:
     names = [name for name in FLAGS if name in (*today.given, *spec.from_config)]
     differing = [name for name in names if getattr(today, name) != getattr(spec, name)]
     is_described = bool(spec.config) or today.target == spec.target
-    usable = {*spec.from_config, *({*_OF_THE_SERVERS} - {*spec.given} if is_described else ())}
+    usable = set(spec.from_config)
+    if is_described:
+        usable |= set(_OF_THE_SERVERS) - set(spec.given)
     used = [name for name in differing if name in usable]
     unused = [name for name in differing if name not in (*used, *_OF_THE_RUN)]
     notes = []

@@ -46,14 +46,18 @@ def waiting(plan: Plan, recovery_s: float) -> Plan:
 
 def with_steps(plan: Plan, walk: str, steps: Sequence[Step], rounds: int = 1) -> Plan:
     """The plan in which a walk takes these steps. The load ends with the last step or fault."""
-    given = {STEPS: stored_steps(steps), AS_CHOSEN: False}
-    given |= {ROUNDS: rounds} if rounds > 1 else {}
-    schedule = []
-    for planned in plan.schedule:
-        others = {name: value for name, value in planned.fault.params.items() if name != ROUNDS}
-        fault = replace(planned.fault, params=others | given)
-        is_walk = planned.id == walk
-        schedule.append(replace(planned, duration_ns=HELD_NS, fault=fault) if is_walk else planned)
+    schedule = [
+        _taking(planned, steps, rounds) if planned.id == walk else planned
+        for planned in plan.schedule
+    ]
     load_s = max(planned.at_ns + planned.duration_ns for planned in schedule) / SECOND
     spec = replace(plan.spec, time_limit_s=min(round(load_s, 1), plan.spec.time_limit_s))
     return replace(plan, spec=spec, schedule=tuple(schedule))
+
+
+def _taking(walk: FaultStep, steps: Sequence[Step], rounds: int) -> FaultStep:
+    params = {name: value for name, value in walk.fault.params.items() if name != ROUNDS}
+    params |= {STEPS: stored_steps(steps), AS_CHOSEN: False}
+    if rounds > 1:
+        params[ROUNDS] = rounds
+    return replace(walk, duration_ns=HELD_NS, fault=replace(walk.fault, params=params))

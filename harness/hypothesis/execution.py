@@ -109,7 +109,8 @@ def _as_example(scenario: Scenario, key: str, run: Callable[[], _Example]) -> Re
     if Phase.shrink in settings().phases or settings().deadline is not None:
         raise UsageError("Runs on real nodes need other settings. Add @settings(REAL_NODES).")
     if scenario != _memory.scenario:
-        _memory.scenario, _memory.outcomes = scenario, {}
+        _memory.scenario = scenario
+        _memory.outcomes = {}
     # Hypothesis repeats a failed example to print it, and reports a flaky test if it then passes.
     final = current_build_context().is_final
     outcome = _memory.outcomes.pop(key, None)

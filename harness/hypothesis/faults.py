@@ -157,12 +157,14 @@ class Kind:
 def kinds_of(name: str) -> tuple[Kind, ...]:
     """The kinds of faults that a name such as ``kill`` or ``kill:leader`` stands for."""
     parts = parse_fault(normal_fault(name))
-    family, nemesis = parts.family, make_nemeses((str(parts),))[parts.family]
+    family = parts.family
+    nemesis = make_nemeses((str(parts),))[parts.family]
     variant, given = parse_values(parts, nemesis)
     if FOR.parameter in given:
         raise UsageError(f"{name}: Hypothesis chooses how long a fault lasts. Remove for=.")
     usual = (it for it in nemesis.variants if not nemesis.variants[it].by_name)
-    return tuple(Kind(family, nemesis, it, given) for it in ((variant,) if variant else usual))
+    variants = (variant,) if variant else usual
+    return tuple(Kind(family, nemesis, name, given) for name in variants)
 
 
 def _scheduled(

@@ -229,7 +229,8 @@ def _script(scenario: Scenario, system: PreparedRun) -> Script:
 
     The weaker consistency levels are about the calls of one client. For them, each node has one.
     """
-    nodes, target = system.plan.nodes, system.target
+    nodes = system.plan.nodes
+    target = system.target
     has_cas = not isinstance(target, HasFunctions) or "cas" in target.functions
     sent = [*_calls(scenario, nodes, has_cas=has_cas)]
     shared = system.plan.spec.promise != LINEARIZABLE

@@ -52,8 +52,10 @@ _SEEDS = 10**7
 LONGEST_LOAD_S = 600
 FEWEST_RUNS = 4
 """If all of these fail, the rate is good enough."""
-START_S, SIMULATION_S = 3.0, 1.0
-"""The usual time that a run needs for its processes and its checks, and that of a simulation."""
+START_S = 3.0
+"""The usual time that a run needs for its processes and its checks."""
+SIMULATION_S = 1.0
+"""The usual time of a simulated run."""
 NO_RATE = (
     "The trials give no rate, because the project's files or the options have changed since this "
     "run. Make it again with `harness replay` before the fix, and keep logs outside the project."
@@ -153,7 +155,8 @@ class Repetitions:
         return replace(self.plan, spec=replace(self.plan.spec, seed=seed))
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
-        tally, judged = self.tally, self.wanted.judge(record)
+        tally = self.tally
+        judged = self.wanted.judge(record)
         is_unclear = judged.shown is Shown.UNCLEAR
         was_crowded = self._running.end(plan.spec.seed, record, is_unclear=is_unclear)
         if run.exit_code is ExitCode.USAGE:
@@ -179,7 +182,8 @@ class Repetitions:
         self._has_written |= has_written(record)
         if judged.shown is Shown.SAME or (judged.shown is Shown.RELATED and not self.example):
             self.example = record
-        words, rounds = _WORDS[judged.shown], self.tally.rounds
+        words = _WORDS[judged.shown]
+        rounds = self.tally.rounds
         if judged.shown is Shown.PASSED and judged.rounds < rounds:
             words += (
                 f", and counts as {judged.rounds}/{rounds} of a pass. Its other rounds went "
@@ -191,10 +195,8 @@ class Repetitions:
         """Gives the further runs more time, if a run has shown that they need it."""
         if judged.shown is Shown.SAME and self.patience_s > plan.spec.recovery_timeout_s:
             if self.plan.spec.recovery_timeout_s < self.patience_s:
-                self.plan, waited_s = (
-                    waiting(self.plan, self.patience_s),
-                    plan.spec.recovery_timeout_s,
-                )
+                self.plan = waiting(self.plan, self.patience_s)
+                waited_s = plan.spec.recovery_timeout_s
                 self.is_unchanged = False
                 self.obstacle = (
                     f"A run did not serve within {waited_s:g} s, as before the fix. But it did "
@@ -210,7 +212,8 @@ class Repetitions:
         if self.tally.needed is None or factor * plan.spec.time_limit_s > LONGEST_LOAD_S:
             return False
         # Fewer writes are no proof, because a defect may need a certain amount of data.
-        self.plan, self.is_unchanged = stretched(self.plan, factor), False
+        self.plan = stretched(self.plan, factor)
+        self.is_unchanged = False
         self.say(
             f"The system is slower: {judged.shortfall}. So further runs last {factor} times as "
             f"long, which takes about {self._duration()}."
@@ -260,9 +263,11 @@ def confirm(
     elif has_changed or (original.setup and original.setup.code != digest_now(plan)):
         say(NO_RATE)
         is_warned = True
-    runs, failed = Repetitions(original, wanted, plan, tally, say, not has_changed), None
+    runs = Repetitions(original, wanted, plan, tally, say, not has_changed)
+    failed = None
     if short_s := original.repeats.patience_s:  # The rate is that of runs which waited less.
-        runs.plan, runs.patience_s = waiting(plan, short_s), plan.spec.recovery_timeout_s
+        runs.plan = waiting(plan, short_s)
+        runs.patience_s = plan.spec.recovery_timeout_s
     with scratch_in(out) as scratch:
         runs.run(scratch, accepted, jobs)
         if (example := runs.example or runs.other) and example.plan:

@@ -134,7 +134,8 @@ class SmallRuns:
         self.is_interrupted = reduced.is_interrupted
         if not (record := reduced.record):
             return SmallRun(reduced.reduction)
-        reduction, own = reduced.reduction, record.ending.own
+        reduction = reduced.reduction
+        own = record.ending.own
         size = reduction.plain or counted(reduction.length or len(reduction.steps), "step")
         self.say(f"Reduced it to {size}, in {counted(reduced.trials, 'trial')}.")
         evidence = first_sentences(record, own) if own else ()

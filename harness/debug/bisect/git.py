@@ -77,7 +77,8 @@ class Checkout:
         Raises:
             UsageError: a commit is unknown, or there is nothing between the commits.
         """
-        first, last = self.commit(good), self.commit(bad)
+        first = self.commit(good)
+        last = self.commit(bad)
         base = self._run("merge-base", first, last).stdout.strip()
         if base in ("", last):
             raise UsageError(f"{good} does not come before {bad}. Pass an older commit as --good.")

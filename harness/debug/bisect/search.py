@@ -33,8 +33,10 @@ from harness.suite_results.campaign import Share
 RISK = 0.01
 """The accepted chance that a bad commit passes all its runs."""
 
-REPEATS, MEASURED_RUNS = 5, 15
-"""The bad commit is tested until it had this number of violations, or of runs without one."""
+REPEATS = 5
+"""The bad commit is tested until it has had this many violations."""
+MEASURED_RUNS = 15
+"""Its test also ends after this many runs without one."""
 
 MOST_PASSES = 30
 """If a good commit had to pass more runs, the violation is too rare for a bisection."""
@@ -201,23 +203,30 @@ class Bisection:
             while (
                 found < repeats and passed < passes and len(runs) < RETRIES + 3 * (found + passed)
             ):
-                # A simulated run would only repeat itself with the same seed.
-                seed = plan.spec.seed + (len(runs) if plan.simulated or plan.runtime == VM else 0)
-                seeded = replace(plan, spec=replace(plan.spec, seed=seed))
-                out = self.out / "bisect" / commit[:12]
-                runs.append(run := trial(seeded, self.wanted, checkout.root / self.folder, out))
+                run = self._run(plan, checkout, commit, earlier=len(runs))
+                runs.append(run)
                 found += run.found is True
                 passed += run.found is False
                 self.say(f"  run {len(runs)}: {'passed' if run.found is False else run.sentence}")
         except CannotTest as error:
             runs.append(Trial(None, str(error)))
             self.say(f"  {error}")
-        mark: Mark = "bad" if found else "good" if passed == passes else "skip"
+        mark: Mark = "skip"
+        if found:
+            mark = "bad"
+        elif passed == passes:
+            mark = "good"
         decisive = next((it for it in reversed(runs) if it.found), runs[-1])
         self.tested[commit] = Tested(commit, title, mark, Share(found, found + passed), decisive)
         share = f": the violation in {found} of {counted(found + passed, 'run')}" if found else ""
         self.say(f"  {mark}{share}")
         return self.tested[commit]
+
+    def _run(self, plan: Plan, checkout: Checkout, commit: str, earlier: int) -> Trial:
+        if plan.simulated or plan.runtime == VM:  # The same seed would give the same run.
+            plan = replace(plan, spec=replace(plan.spec, seed=plan.spec.seed + earlier))
+        out = self.out / "bisect" / commit[:12]
+        return trial(plan, self.wanted, checkout.root / self.folder, out)
 
     def _prepare(self, checkout: Checkout, commit: str) -> Plan:
         """Checks out and builds a commit. Returns the plan with the paths of its files."""
@@ -237,7 +246,8 @@ class Bisection:
 
 def _unfit(bad: Tested, *, measured: bool) -> Conclusion | None:
     """Why the result for the bad commit allows no bisection. None if it allows one."""
-    found, runs = bad.share.found, counted(bad.share.tried, "run")
+    found = bad.share.found
+    runs = counted(bad.share.tried, "run")
     if not bad.share.tried:
         return _untestable("bad", bad)
     if not found:

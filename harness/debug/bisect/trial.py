@@ -97,7 +97,8 @@ def trial(plan: Plan, wanted: Wanted, folder: Path, out: Path) -> Trial:
 
 def result_of(wanted: Wanted, record: RunRecord) -> Trial:
     """What a run says about its commit."""
-    (shown, _, shortfall, _), ending = wanted.judge(record), record.ending
+    shown, _, shortfall, _ = wanted.judge(record)
+    ending = record.ending
     if shown in (Shown.RELATED, Shown.OTHER):
         return Trial(None, f"Not {kind_of(wanted.kind)}, but: {ending.sentence}", record.folder)
     if shown is Shown.UNCLEAR:

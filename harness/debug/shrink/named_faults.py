@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from harness.core.cluster import CLIENTS, Link
-from harness.core.faults import Effect, FaultRecord, FaultSpec
+from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec
 from harness.core.nemeses.names import FaultName
 from harness.core.protocols import Nemesis
 from harness.core.traits import NemesisTraits
@@ -33,21 +33,30 @@ def named_faults(fault: FaultRecord, spec: FaultSpec, nemesis: Nemesis) -> list[
     kinds = {span.kind for span in fault.spans()}
     if Effect.CONFINED in kinds and kinds <= _PLAIN:
         return [*_cuts(fault), *_stops(fault)]
-    span = fault.began_ns or 0, fault.healing_ns or fault.ended_ns or 0
-    if isinstance(drops := thaw(fault.resolved.get("drops")), dict):  # A cut of one port
-        links = [(sender, node) for node in drops for sender in drops[node]]
-        names = _partitions(links, None, (f"port={fault.resolved.get('port')}",))
-        is_steady = "port" in fault.resolved and "cuts" not in fault.took_effect.figures
-        return [NamedFault(name, *span) for name in names if is_steady]
-    return [NamedFault(name, *span) for name in NemesisTraits.of(nemesis).names_of(spec, fault)]
+    if isinstance(drops := thaw(fault.resolved.get("drops")), dict):
+        names = _cuts_of_port(fault, drops)
+    else:
+        names = list(NemesisTraits.of(nemesis).names_of(spec, fault))
+    start_ns = fault.began_ns or 0
+    end_ns = fault.full_until_ns or 0
+    return [NamedFault(name, start_ns, end_ns) for name in names]
+
+
+def _cuts_of_port(fault: FaultRecord, drops: Mapping[str, list[str]]) -> list[FaultName]:
+    """``drops`` has the senders that each node ignores. A cut that comes and goes has no name."""
+    if "port" not in fault.resolved or "cuts" in fault.took_effect.figures:
+        return []
+    links = [(sender, node) for node, senders in drops.items() for sender in senders]
+    return list(_partitions(links, None, (f"port={fault.resolved['port']}",)))
 
 
 def _cuts(fault: FaultRecord) -> Iterator[NamedFault]:
     spans = fault.spans(Effect.CUT)
     if any(CLIENTS in link for span in spans for link in span.links):
         return
+    variant = "reject" if "reject" in fault.resolved else None
     for span in spans:
-        for name in _partitions(span.links, "reject" if "reject" in fault.resolved else None, ()):
+        for name in _partitions(span.links, variant, ()):
             yield NamedFault(name, span.start_ns, span.end_ns or fault.ended_ns or 0)
 
 
@@ -74,19 +83,33 @@ def _partitions(
 
 
 def _stops(fault: FaultRecord) -> Iterator[NamedFault]:
+    """The power losses, kills and pauses of a fault."""
     powerless = fault.nodes_with(Effect.POWER_LOST)
     for kind, family in _OF_SERVERS.items():
-        spans = sorted(fault.spans(kind), key=lambda span: span.start_ns)
-        spans = [
-            span for span in spans if kind is not Effect.DOWN or span.nodes[0] not in powerless
-        ]
-        while spans:
-            together = [span for span in spans if span.start_ns < spans[0].start_ns + _TOGETHER_NS]
-            spans, ends = spans[len(together) :], defaultdict[int, list[str]](list)
-            for span in together:  # The order in which servers return can matter.
-                end_ns = span.end_ns or fault.ended_ns or 0
-                near = (known for known in ends if abs(known - end_ns) < _TOGETHER_NS)
-                ends[next(near, end_ns)] += span.nodes
-            for end_ns, nodes in ends.items():
+        spans = fault.spans(kind)
+        if kind is Effect.DOWN:  # A power loss includes the kill.
+            spans = [span for span in spans if span.nodes[0] not in powerless]
+        for together in _begun_together(spans):
+            for end_ns, nodes in _nodes_by_end(together, fault).items():
                 name = FaultName(family, None, "+".join(sorted(nodes)))
                 yield NamedFault(name, together[0].start_ns, end_ns)
+
+
+def _begun_together(spans: list[EffectSpan]) -> list[list[EffectSpan]]:
+    groups: list[list[EffectSpan]] = []
+    for span in sorted(spans, key=lambda span: span.start_ns):
+        if groups and span.start_ns < groups[-1][0].start_ns + _TOGETHER_NS:
+            groups[-1].append(span)
+        else:
+            groups.append([span])
+    return groups
+
+
+def _nodes_by_end(spans: list[EffectSpan], fault: FaultRecord) -> dict[int, list[str]]:
+    """Groups the nodes that return at about the same time, because their order can matter."""
+    nodes: dict[int, list[str]] = defaultdict(list)
+    for span in spans:
+        end_ns = span.end_ns or fault.ended_ns or 0
+        near = (known for known in nodes if abs(known - end_ns) < _TOGETHER_NS)
+        nodes[next(near, end_ns)] += span.nodes
+    return nodes

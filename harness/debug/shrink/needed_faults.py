@@ -16,6 +16,7 @@ from harness.analysis.operation_context import restarted_by
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.modes import mode_of_run
 from harness.core.nemeses.names import parse_fault
+from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.debug.shrink.plan_search import SearchEnded
@@ -44,7 +45,8 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     run was not simulated, if its violation does not occur again, or if there is not enough time.
     For a walk, only ``harness shrink`` finds the steps that are needed.
     """
-    wanted, plan = worst_violation(record), record.plan
+    wanted = worst_violation(record)
+    plan = record.plan
     if wanted is None or plan is None or not plan.simulated or record.interrupted:
         return record
     if mode_of_run(record).chooses_steps:
@@ -54,29 +56,18 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     if not 0 < len(before) <= MOST:
         return record
     load_s = min(plan.spec.time_limit_s, first.at_ns / SECOND + 1)
-    shorter = replace(first.plan, spec=replace(first.plan.spec, time_limit_s=load_s))
-    killed = any(parse_fault(name).family == "kill" for name in shorter.spec.nemeses)
-    nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
-    killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
+    spec = replace(first.plan.spec, time_limit_s=load_s)
+    whole = replace(first.plan, spec=spec, schedule=before)
     deadline = Deadline(time.time() + LIMIT_S)
     trials = SimulatedTrials(wanted, None, time.monotonic() + LIMIT_S, stop=deadline)
     try:
-        if trials.once(replace(shorter, schedule=before)) is None:
+        if not trials.once(whole):
             return record
-        rest = {step.id: tuple(it for it in before if it is not step) for step in before}
-        needed = [
-            name
-            for name, others in rest.items()
-            if trials.once(replace(shorter, schedule=others)) is None
-        ]
+        needed = [step.id for step in before if not trials.once(_without(whole, step))]
         restarts = [
             fault.id
             for fault in record.faults
-            if fault.id in needed
-            and any(
-                trials.once(replace(killing, schedule=schedule))
-                for schedule in _with_plain_restart(before, fault, record)
-            )
+            if fault.id in needed and any(map(trials.once, _with_kills(whole, fault, record)))
         ]
     except SearchEnded:
         return record
@@ -87,6 +78,19 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     return replace(record, ending=ending)
 
 
+def _without(plan: Plan, left_out: FaultStep) -> Plan:
+    return replace(plan, schedule=tuple(step for step in plan.schedule if step is not left_out))
+
+
+def _with_kills(plan: Plan, fault: FaultRecord, record: RunRecord) -> Iterator[Plan]:
+    """The plans in which plain kills replace a fault."""
+    nemeses = plan.spec.nemeses
+    if not any(parse_fault(name).family == "kill" for name in nemeses):
+        nemeses += ("kill",)
+    for schedule in _with_plain_restart(plan.schedule, fault, record):
+        yield replace(plan, spec=replace(plan.spec, nemeses=nemeses), schedule=schedule)
+
+
 def _with_plain_restart(
     schedule: tuple[FaultStep, ...], fault: FaultRecord, record: RunRecord
 ) -> Iterator[tuple[FaultStep, ...]]:
@@ -94,7 +98,8 @@ def _with_plain_restart(
 
     The servers stay down for the time of the fault, or start again at once.
     """
-    nodes, hit = record.plan.nodes if record.plan else (), restarted_by(record, fault)
+    nodes = record.plan.nodes if record.plan else ()
+    hit = restarted_by(record, fault)
     effects = [it for it in fault.spans() if it.kind is not Effect.CONFINED]
     if not hit or effects == fault.lasting(Effect.DOWN):  # It already is a plain kill.
         return

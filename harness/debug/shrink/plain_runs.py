@@ -14,7 +14,8 @@ from harness.debug.shrink.walk_variations import Variations
 from harness.nemesis.walk.ways import CUT, HOLD, KILL, POWER, WAYS
 from harness.runs.plan.prepare import prepare
 
-LOAD_S, RATE = 5.0, 200.0
+LOAD_S = 5.0
+RATE = 200.0
 LAST_STEPS = 4
 _HARSHEST = {
     POWER: "power:all",
@@ -28,15 +29,14 @@ _HARSHEST = {
 def plain_plans(failure: FailedPlan) -> list[Plan]:
     """For a walk, the fault that its last steps resemble. For another run, its own faults."""
     plan = failure.plan
-    choices: Sequence[tuple[str, ...]]
-    if failure.walk:
-        choices = [(fault,) for fault in _resembled(failure)[:1]]
-    else:
-        choices = [plan.spec.nemeses] if plan.spec.time_limit_s > LOAD_S else []
     # The user has allowed only the run's own faults on servers that are in use.
-    choices = [] if plan.spec.is_remote or inherits_damage(plan) else choices
-    short = [one for nemeses in choices for one in _short(plan, nemeses)]
-    return short if failure.walk else [*short, plan]
+    may_add_faults = not (plan.spec.is_remote or inherits_damage(plan))
+    if failure.walk:
+        resembled = _resembled(failure)[:1]
+        return list(_short(plan, resembled)) if resembled and may_add_faults else []
+    if may_add_faults and plan.spec.time_limit_s > LOAD_S:
+        return [*_short(plan, plan.spec.nemeses), plan]
+    return [plan]
 
 
 def _resembled(failure: FailedPlan) -> list[str]:

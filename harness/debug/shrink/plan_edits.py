@@ -73,7 +73,8 @@ def without_node(plan: Plan, node: str) -> Plan:
     final = ((names.get(name, next_node), call) for name, call in script_in(plan).final)
     spec = plan.spec
     timeouts = spec.election_timeout_ms
-    if len(timeouts) == len(plan.nodes) != 2:
+    # Two numbers are a range for all nodes.
+    if len(timeouts) == len(plan.nodes) and len(timeouts) != 2:
         timeouts = tuple(
             time for name, time in zip(plan.nodes, timeouts, strict=True) if name != node
         )

@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from textwrap import wrap
+from typing import NamedTuple
 
 from harness.checker.checks.registry import TRACED
 from harness.core.errors import UsageError
@@ -65,48 +65,80 @@ def _plan_file(test: Path) -> Path:
     return test.with_suffix(".json")
 
 
+class _Code(NamedTuple):
+    """The lines of a test that depend on its kind."""
+
+    imports: list[str]
+    function: list[str]
+
+
 def write_test(file: Path, record: RunRecord, run: SystemRun, wanted: Wanted) -> list[Path]:
     """Writes a test that repeats a run of the system of ``run``. Returns the new files."""
-    assert record.plan is not None
-    plan, record = record.plan, public_record(record)
-    options, attempts = dict(_options(plan)), runs_needed(Rate.stored_in(record)) or MEASURING
-    files: dict[Path, bytes] = {}
-    if not why_no_script(record, run, wanted):
+    plan = record.plan
+    assert plan is not None
+    record = public_record(record)
+    options = dict(_options(plan))
+    attempts = runs_needed(Rate.stored_in(record)) or MEASURING
+    if why_no_script(record, run, wanted):
+        code = _replay_code(_test_name(file), plan, attempts)
+        plan_files = {_plan_file(file): _stored_plan(record, wanted)}
+    else:
         faults = [fault for _, named in _named(record, run) for fault in named]
         if any(needs_disks(str(fault.name)) for fault in faults):
             options["disks"] = True
         statements = [f"system.inject({literal(delay)})" for delay in plan.spec.lasting]
         statements += Statements(record, plan, faults)
-        imports = ["import time", ""] * any(line.startswith("time.") for line in statements)
-        imports += ["import pytest"]
-        head = [f'@pytest.mark.parametrize("attempt", range({attempts}))']
-        head += [f"def {_test_name(file)}(cluster, attempt):"]
-        body = ["with cluster.start(**OPTIONS) as system:", *(f"    {line}" for line in statements)]
-    else:
-        stored = replace(plan_of(record), spec=public_spec(plan_of(record).spec))
-        stored = replace(stored, versions={}, notes=(), shrunk_from="")
-        demands = Demands(wanted.as_in(record).course, record.repeats.rounds or 1)
-        data = json.loads(to_json(stored.allowed(False), format=PLAN)) | asdict(demands)
-        files[_plan_file(file)] = f"{json.dumps(data, indent=2)}\n".encode()
-        imports, head = ["from pathlib import Path"], [f"def {_test_name(file)}(cluster):"]
-        seeds = "" if plan.simulated else f"seeds={attempts}, "
-        body = [f'cluster.replay(Path(__file__).with_suffix(".json"), {seeds}**OPTIONS)']
-    lines = [
-        # In the first two lines, Python would take a server's "decoding: x" for an encoding.
-        *("# harness shrink found:", "#"),
-        *(f"# {line}" for line in wrap(clean(record.ending.sentence), 96)),
-        *("", *imports, "", "OPTIONS = {"),
-        *(f"    {literal(name)}: {literal(value)}," for name, value in options.items()),
-        *("}", "", "", *head, *(f"    {line}" for line in body), ""),
-    ]
-    files = {file: "\n".join(lines).encode(), **files}
+        code = _script_code(_test_name(file), statements, attempts)
+        plan_files = {}
+    files = {file: _source(record.ending.sentence, options, code).encode()} | plan_files
     require_new(file)  # The user may have written it during the search.
     try:
         for path, content in files.items():
             path.write_bytes(content)
     except OSError as error:
         raise UsageError(f"--pytest {error.filename}: {error.strerror}") from None
-    return [*files]
+    return list(files)
+
+
+def _script_code(name: str, statements: list[str], attempts: int) -> _Code:
+    sleeps = any(line.startswith("time.") for line in statements)
+    imports = ["import time", "", "import pytest"] if sleeps else ["import pytest"]
+    function = [
+        f'@pytest.mark.parametrize("attempt", range({attempts}))',
+        f"def {name}(cluster, attempt):",
+        "    with cluster.start(**OPTIONS) as system:",
+    ]
+    function += [f"        {line}" for line in statements]
+    return _Code(imports, function)
+
+
+def _replay_code(name: str, plan: Plan, attempts: int) -> _Code:
+    seeds = "" if plan.simulated else f"seeds={attempts}, "
+    function = [
+        f"def {name}(cluster):",
+        f'    cluster.replay(Path(__file__).with_suffix(".json"), {seeds}**OPTIONS)',
+    ]
+    return _Code(["from pathlib import Path"], function)
+
+
+def _stored_plan(record: RunRecord, wanted: Wanted) -> bytes:
+    """The content of a test's second file. It has no secrets, and nothing about this machine."""
+    plan = plan_of(record)
+    plan = replace(plan, spec=public_spec(plan.spec), versions={}, notes=(), shrunk_from="")
+    demands = Demands(wanted.as_in(record).course, record.repeats.rounds or 1)
+    data = json.loads(to_json(plan.allowed(False), format=PLAN)) | asdict(demands)
+    return f"{json.dumps(data, indent=2)}\n".encode()
+
+
+def _source(sentence: str, options: dict[str, object], code: _Code) -> str:
+    # In the first two lines, Python would take a server's "decoding: x" for an encoding.
+    comment = ["# harness shrink found:", "#"]
+    comment += [f"# {line}" for line in wrap(clean(sentence), 96)]
+    entries = [f"    {literal(name)}: {literal(value)}," for name, value in options.items()]
+    blocks = (comment, code.imports, ["OPTIONS = {", *entries, "}"])
+    head = "\n\n".join("\n".join(block) for block in blocks)
+    function = "\n".join(code.function)
+    return f"{head}\n\n\n{function}\n"
 
 
 def _test_name(file: Path) -> str:
@@ -117,43 +149,57 @@ def _options(plan: Plan) -> Iterator[tuple[str, object]]:
     """The options that describe the system, unless harness.toml has them already."""
     shared = read_run(default_file())
     for option, value in spec_options(replace(plan.spec, runtime=plan.runtime, config="")):
-        name = option.flag.removeprefix("--")
-        with suppress(KeyError, UsageError):
-            known = FIELDS[option.flag]
-            # The value lacks its secrets, which the file and the plan have.
-            if parse(known, shared[name]) in (getattr(plan.spec, known.name), parse(known, value)):
-                continue
-        if option.flag not in _OF_THE_PLAN:
-            yield name.replace("-", "_"), value
+        if option.flag not in _OF_THE_PLAN and not _is_shared(option.flag, value, plan, shared):
+            yield option.flag.removeprefix("--").replace("-", "_"), value
+
+
+def _is_shared(flag: str, value: object, plan: Plan, shared: dict[str, object]) -> bool:
+    """Whether harness.toml has this value. ``value`` lacks its secrets, unlike the plan."""
+    try:
+        known = FIELDS[flag]
+        in_file = parse(known, shared[flag.removeprefix("--")])
+        return bool(in_file == getattr(plan.spec, known.name) or in_file == parse(known, value))
+    except (KeyError, UsageError):
+        return False
 
 
 def why_no_script(record: RunRecord, run: SystemRun, wanted: Wanted) -> str:
     """Why a script cannot repeat a run or see its violation. Empty if it can."""
-    assert record.plan is not None
-    plan, spec, operations = record.plan, record.plan.spec, record.history.operations
-    functions = (done.call.function for done in operations)
-    has_sessions = any(function.session or function.local for function in functions)
-    has_sessions |= spec.promise != LINEARIZABLE and not spec.isolation
-    unnamed = [fault for fault, named in _named(record, run) if not named]
-    calls = sum(not done.final for done in operations)
-    reasons = {
-        "a script needs real nodes": plan.simulated or plan.runtime == VM,
-        "a script has no application's operations": bool(run.system.application),
-        "a script does not say which calls belong to one client": has_sessions,
-        "a script has no large values": spec.dataset != RunSpec().dataset,
-        f"a script lacks the check {wanted.checker}": (
-            wanted.checker in TRACED or wanted.checker not in plan.checkers
-        ),
-        f"a script cannot name the fault {' '.join(unnamed[:1])}": bool(unnamed),
-        f"{calls:,} calls are too many for a script. Raise --budget": calls > MOST_CALLS,
-    }
-    return next(filter(reasons.get, reasons), "")
+    plan = record.plan
+    assert plan is not None
+    if plan.simulated or plan.runtime == VM:
+        return "a script needs real nodes"
+    if run.system.application:
+        return "a script has no application's operations"
+    if _depends_on_clients(record, plan.spec):
+        return "a script does not say which calls belong to one client"
+    if plan.spec.dataset != RunSpec().dataset:
+        return "a script has no large values"
+    if wanted.checker in TRACED or wanted.checker not in plan.checkers:
+        return f"a script lacks the check {wanted.checker}"
+    for fault_id, named in _named(record, run):
+        if not named:
+            return f"a script cannot name the fault {fault_id}"
+    calls = sum(not done.final for done in record.history.operations)
+    if calls > MOST_CALLS:
+        return f"{calls:,} calls are too many for a script. Raise --budget"
+    return ""
+
+
+def _depends_on_clients(record: RunRecord, spec: RunSpec) -> bool:
+    """Whether the checks must know which client has made a call."""
+    if spec.promise != LINEARIZABLE and not spec.isolation:
+        return True
+    functions = (done.call.function for done in record.history.operations)
+    return any(function.session or function.local for function in functions)
 
 
 def _named(record: RunRecord, run: SystemRun) -> Iterator[tuple[str, list[NamedFault]]]:
     """The id of each fault that has begun, and the faults of a script that repeat it."""
     specs = {step.id: step.fault for step in record.plan.schedule} if record.plan else {}
-    for fault in (fault for fault in record.faults if fault.began_ns is not None):
+    for fault in record.faults:
+        if fault.began_ns is None:
+            continue
         spec = specs.get(fault.id)  # The parts of a fault are not in the plan.
         yield fault.id, named_faults(fault, spec, run.nemeses[spec.kind]) if spec else []
 

@@ -37,12 +37,16 @@ def first_failure(record: RunRecord, wanted: Wanted) -> FailedPlan:
     # Another violation must not end a trial before this one.
     has_others = len(record.ending.findings) > 1 or not wanted.is_first(record)
     plan = replace(plan, spec=replace(plan.spec, keep_going=plan.spec.keep_going and has_others))
-    plan = plan if plan.simulated else replace(plan, patience=1)  # The run has used up that time.
-    worst = leading_violation(record.ending.own, record.results)
-    steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
-    is_held = has_holds(record.faults)
-    held = tuple(thread_faults().suspected_points(record, worst[1])) if worst and is_held else ()
-    return replace(failure_of(wanted, plan, record), suspects=steps, held=held)
+    if not plan.simulated:
+        plan = replace(plan, patience=1)  # The run has used up that time.
+    first = failure_of(wanted, plan, record)
+    leading = leading_violation(record.ending.own, record.results)
+    if leading is None:
+        return first
+    _, anomaly = leading
+    if has_holds(record.faults):
+        first = replace(first, held=tuple(thread_faults().suspected_points(record, anomaly)))
+    return replace(first, suspects=tuple(freeze(hit.step) for hit, _ in suspects(record, anomaly)))
 
 
 def size(failure: FailedPlan) -> str:

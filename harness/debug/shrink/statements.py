@@ -25,8 +25,9 @@ from harness.store.roles import LEADER
 SHORTEST_PAUSE_S = 0.02
 OVERLAP_NS = SECOND // 5
 """A cut ends only after those that replace it within this time have begun."""
-SLOWER_ELECTION, SHORTEST_ELECTION_S = 3, 2
-"""How many times longer than in the run a script waits for an election, and how long at least."""
+SLOWER_ELECTION = 3
+"""A script waits for an election this many times as long as the run did."""
+SHORTEST_ELECTION_S = 2
 
 
 class Begin(NamedTuple):
@@ -68,7 +69,8 @@ class Statements:
     """
 
     def __init__(self, record: RunRecord, plan: Plan, faults: Sequence[NamedFault]) -> None:
-        self._record, self._faults = record, faults
+        self._record = record
+        self._faults = faults
         can_swap = has_equal_nodes(plan) and len(plan.nodes) > 1
         self._elections = [*_elections(record)] if can_swap else []
         self._variables = {node: f"n{number}" for number, node in enumerate(plan.nodes, 1)}
@@ -98,27 +100,40 @@ class Statements:
             statement, ended_ns = self._statement(event, now_ns, next_ns)
             now_ns = max(now_ns, at_ns, ended_ns)
             yield statement
+        yield from self._final_check()
+
+    def _final_check(self) -> Iterator[str]:
         final = (done.call for done in self._record.history.operations if done.final)
-        calls = [call for call, same in groupby(final) for call in _once_if_read(call, [*same])]
+        calls = [call for call, same in groupby(final) for call in _once_if_read(call, list(same))]
         reads = [f"({_arguments(call)})" for call in calls]
-        if len(reads) > 2:
-            yield from ("system.check(", *(f"    {read}," for read in reads), ")")
-        else:
+        if len(reads) <= 2:
             yield f"system.check({', '.join(reads)})"
+            return
+        yield "system.check("
+        for read in reads:
+            yield f"    {read},"
+        yield ")"
 
     def _events(self) -> Iterator[tuple[int, Event]]:
+        """Each event with its time in the script. An election follows the faults before it."""
         changes_ns = []
         for fault in self._faults:
-            starts = (other.start_ns for other in self._faults if other.name != fault.name)
-            next_ns = [at_ns for at_ns in starts if 0 <= at_ns - fault.end_ns < OVERLAP_NS]
-            changes_ns += [fault.start_ns, max([fault.end_ns, *next_ns]) + 1]
-            yield from zip(changes_ns[-2:], (Begin(fault), End(fault)), strict=True)
+            end_ns = self._end_in_script(fault)
+            changes_ns += [fault.start_ns, end_ns]
+            yield fault.start_ns, Begin(fault)
+            yield end_ns, End(fault)
         for since_ns, elected in self._elections:
             causes = (at_ns + 1 for at_ns in changes_ns if at_ns < elected.at_ns)
             yield max([since_ns, *causes]), elected
-        yield from (
-            (done.start, done) for done in self._record.history.operations if not done.final
-        )
+        for done in self._record.history.operations:
+            if not done.final:
+                yield done.start, done
+
+    def _end_in_script(self, fault: NamedFault) -> int:
+        """A fault ends just after the faults that replace it have begun."""
+        starts = (other.start_ns for other in self._faults if other.name != fault.name)
+        replacing = [at_ns for at_ns in starts if 0 <= at_ns - fault.end_ns < OVERLAP_NS]
+        return max(replacing, default=fault.end_ns) + 1
 
     def _handle_of(self, sent: Operation) -> str:
         """The beginning of an assignment, if a later fault must wait for this write."""
@@ -137,45 +152,61 @@ class Statements:
 
     def _deposed(self, elected: Elected) -> str:
         """The last leader, if a fault has taken it away. Then any fix must elect another one."""
-        record, nodes = self._record, [*self._variables]
-        spans = (
-            span for span in record.roles if span.role == LEADER and span.start < elected.at_ns
-        )
-        last = max(spans, key=lambda span: span.start, default=None)
-        faults = [fault for fault in record.faults if fault.in_force(elected.at_ns)]
-        sides = [spared_majority(fault, nodes) for fault in faults]
-        has_majority = sides and 2 * len(frozenset.intersection(*sides)) > len(nodes)
-        is_away = last and has_majority and not all(last.node in side for side in sides)
-        return last.node if last and is_away else ""
+        leaders = [span for span in self._record.roles if span.role == LEADER]
+        earlier = [span for span in leaders if span.start < elected.at_ns]
+        faults = [fault for fault in self._record.faults if fault.in_force(elected.at_ns)]
+        if not (earlier and faults):
+            return ""
+        last = max(earlier, key=lambda span: span.start).node
+        nodes = list(self._variables)
+        spared = frozenset.intersection(*(spared_majority(fault, nodes) for fault in faults))
+        has_majority = 2 * len(spared) > len(nodes)
+        return last if has_majority and last not in spared else ""
 
     def _statement(self, event: Event, now_ns: int, next_ns: int | None) -> tuple[str, int]:
         """The statement for an event, and the time of the run at which it returns."""
         match event:
             case Begin(fault):
-                family = fault.name.family
-                self._numbers[family] += 1
-                number = self._numbers[family]
-                self._handles[fault] = re.sub(r"\W", "_", family) + f"_{number}" * (number > 1)
-                return f"{self._handles[fault]} = system.inject({self._fault(fault.name)})", 0
+                return self._injection(fault), 0
             case End(fault):
                 return f"{self._handles[fault]}.end()", 0
             case Elected(node, at_ns):
-                alike = (other for other in self._pasts if self._pasts[other] == self._pasts[node])
-                names = ", ".join(map(self._node, dict.fromkeys((node, *alike))))
-                limit_s = max(SHORTEST_ELECTION_S, SLOWER_ELECTION * (at_ns - now_ns) / SECOND)
-                call = f"system.leader_first({names}, within={limit_s:.0f})"
-                return f"{names} = {call}" if "," in names else call, at_ns
-        node = self._node((event.node or "").removesuffix(OR_PEER))
-        end_ns = event.end if event.outcome is not Outcome.INFO else None
+                return self._election(node, at_ns - now_ns), at_ns
+        return self._call(event, next_ns)
+
+    def _injection(self, fault: NamedFault) -> str:
+        """Gives the fault a variable, such as ``kill`` or ``kill_2``."""
+        family = fault.name.family
+        self._numbers[family] += 1
+        handle = re.sub(r"\W", "_", family)
+        if self._numbers[family] > 1:
+            handle += f"_{self._numbers[family]}"
+        self._handles[fault] = handle
+        return f"{handle} = system.inject({self._fault(fault.name)})"
+
+    def _election(self, leader: str, took_ns: int) -> str:
+        """Waits for a leader among the nodes that are like the one of the run."""
+        past = self._pasts[leader]
+        alike = [node for node in self._pasts if node != leader and self._pasts[node] == past]
+        names = ", ".join(self._node(node) for node in (leader, *alike))
+        limit_s = max(SHORTEST_ELECTION_S, SLOWER_ELECTION * took_ns / SECOND)
+        call = f"system.leader_first({names}, within={limit_s:.0f})"
+        return f"{names} = {call}" if alike else call
+
+    def _call(self, done: Operation, next_ns: int | None) -> tuple[str, int]:
+        """The script waits for the answer only if it came before the next event."""
+        node = self._node((done.node or "").removesuffix(OR_PEER))
+        end_ns = None if done.outcome is Outcome.INFO else done.end
         if end_ns is None or (next_ns is not None and next_ns < end_ns):
-            return f"{self._handle_of(event)}system.send({node}, {_arguments(event.call)})", 0
-        required = ", required=True" if is_owed(self._record, event) else ""
-        return f"system.call({node}, {_arguments(event.call)}{required})", end_ns
+            return f"{self._handle_of(done)}system.send({node}, {_arguments(done.call)})", 0
+        required = ", required=True" if is_owed(self._record, done) else ""
+        return f"system.call({node}, {_arguments(done.call)}{required})", end_ns
 
     def _node(self, node: str) -> str:
         return self._variables[node] if self._elections else literal(node)
 
     def _fault(self, name: FaultName) -> str:
+        """The name as code: an f-string if nodes are variables. Notes it in their pasts."""
         sides = [side.split("+") for side in name.aim.split("/")] if name.aim else []
         if not (self._elections and sides):
             return literal(str(name))
@@ -191,10 +222,13 @@ def _elections(record: RunRecord) -> Iterator[tuple[int, Elected]]:
     """Each new leader, after the last time at which it was known not to lead."""
     by_node = sorted(record.roles, key=lambda span: (span.node, span.start))
     for node, spans in groupby(by_node, key=lambda span: span.node):
-        for before, span in pairwise((None, *spans)):
-            if span and span.role == LEADER and not (before and before.role == LEADER):
-                since_ns = 0 if before is None else span.start if before.sure else before.start
-                yield max(0, since_ns), Elected(node, span.start if before else 0)
+        first, *later = spans
+        if first.role == LEADER:
+            yield 0, Elected(node, 0)
+        for before, span in pairwise((first, *later)):
+            if span.role == LEADER and before.role != LEADER:
+                since_ns = span.start if before.sure else before.start
+                yield max(0, since_ns), Elected(node, span.start)
 
 
 def _once_if_read(call: Call, same: list[Call]) -> list[Call]:
@@ -203,5 +237,7 @@ def _once_if_read(call: Call, same: list[Call]) -> list[Call]:
 
 
 def _arguments(call: Call) -> str:
-    values: tuple[Value, ...] = (call.f, call.key, call.value)
-    return ", ".join(literal(thaw(value)) for value in values[: 2 + (call.value is not None)])
+    values: list[Value] = [call.f, call.key]
+    if call.value is not None:
+        values.append(call.value)
+    return ", ".join(literal(thaw(value)) for value in values)

@@ -36,9 +36,10 @@ def copy_run(source: Path, plan: Plan, out: Path, began: datetime | None = None)
 def write_views(record: RunRecord) -> None:
     """Writes the report of a reduced run, and its ``steps.txt``."""
     reports.write(record, record.folder)
-    few = reduction.with_cause(record.repeats.reduction)
-    content = "\n".join([*few, "", *steps.lines(record)]).lstrip("\n") + "\n"
-    (record.folder / "steps.txt").write_text(content, encoding="utf-8")
+    lines = list(steps.lines(record))
+    if summary := reduction.with_cause(record.repeats.reduction):
+        lines = [*summary, "", *lines]
+    (record.folder / "steps.txt").write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
 def as_result(plan: Plan, origin: str) -> Plan:

@@ -33,11 +33,10 @@ REPETITIONS = 5
 MOST_RUNS = LONGEST_MEASUREMENT
 FEW_PASSES = 8
 """If a fix would need more passes, further runs measure the rate."""
-UNLIKELY, VERY_UNLIKELY = 0.05, 0.01
-"""The first chance of a coincidence is enough for a claim. Spare time is used for the second.
-
-A missing sync needs the second, because it gives the finding its id.
-"""
+UNLIKELY = 0.05
+"""This chance of a coincidence is enough for a claim."""
+VERY_UNLIKELY = 0.01
+"""Spare time is used to reach this. A missing sync needs it, because it gives the finding an id."""
 FEWEST_PASSES = 3
 """A walk has many tests, so two passes in a row occur too often by chance."""
 MOST_SYNCS = 3
@@ -60,12 +59,19 @@ class _Outcome(NamedTuple):
 
 
 def _compared(failed: int, whole: Rate, changed: Rate, *, hopes: bool) -> _Outcome:
-    """``failed`` of the runs in ``whole`` have failed without the change."""
-    passed = changed.passed + (changed.pending if hopes else 0)
-    more = whole.pending if hopes else 0
+    """Compares the runs with a change to those without it, of which ``failed`` have failed.
+
+    If it ``hopes``, pending runs pass with the change, and fail without it.
+    """
+    passed = changed.passed
+    tried = whole.tried
+    if hopes:
+        passed += changed.pending
+        failed += whole.pending
+        tried += whole.pending
     if changed.failed or passed < FEWEST_PASSES:
         return _Outcome(1)
-    return _Outcome(chance_of_none(failed + more, whole.tried + more, passed), passed)
+    return _Outcome(chance_of_none(failed, tried, passed), passed)
 
 
 class Needs:
@@ -85,6 +91,7 @@ class Needs:
         }
 
     def _tests_of(self, step: Step) -> Iterator[_Test]:
+        """Those with a milder form, and at last the one without the step."""
         yield from (_Test(plan, step, milder) for milder, plan in self._varied.softer(step))
         yield _Test(self._varied.without(step), step)
 
@@ -114,15 +121,14 @@ class Needs:
         """Begins a trial. None if none is left, at least until another one has ended."""
         same = self._varied.same()
         rate = self._trials.counts(same)
-        due = self._due() if rate.begun >= REPETITIONS else ()
-        test = next(filter(self._has_room, due), None)
+        test = None
+        if rate.begun >= REPETITIONS:
+            test = next(filter(self._has_room, self._due()), None)
         if test and self._trials.counts(test.plan).begun < rate.begun:
             return self._trials.begin(test.plan, "a test")
-        is_vague = (
-            rate.failed and (runs_needed(rate + Rate(rate.pending)) or MOST_RUNS) > FEW_PASSES
-        )
-        is_short = rate.tried + rate.pending < REPETITIONS and rate.unclear <= rate.tried
-        if rate.begun < (MOST_RUNS if test or is_vague or is_short else REPETITIONS):
+        # A test gets no more runs than the repetitions with which it is compared.
+        needs_more = test is not None or _is_vague(rate) or _is_short(rate)
+        if rate.begun < (MOST_RUNS if needs_more else REPETITIONS):
             return self._trials.begin(same, REPETITION)
         return None
 
@@ -132,27 +138,27 @@ class Needs:
         return bool(counts.passed) or not counts.pending
 
     def _due(self) -> Iterator[_Test]:
-        """First one test of each step, and then all."""
-
-        def is_open(test: _Test, enough: float) -> bool:
-            counts = self._trials.counts(test.plan)
-            is_in_vain = (
-                counts.unclear + counts.related > counts.passed + 1 or counts.begun >= MOST_RUNS
-            )
-            return not is_in_vain and self._outcome(test, hopes=True).chance > enough
-
-        fixes = (test for test in self._fixes.values() if not self._has_failed(test))
+        """The tests that need further runs: those of syncs, one of each step, and then all."""
         if not self.missing_sync:
-            yield from (fix for fix in fixes if is_open(fix, VERY_UNLIKELY))
-        # The time may not suffice for all steps. Late ones that harm a server say the most.
-        steps = sorted(self._tests, key=lambda one: (one.ways <= {HOLD, CUT, RESET}, -one.number))
-        possible = [*filter(None, map(self._possible, steps))]
+            for fix in self._fixes.values():
+                if not self._has_failed(fix) and self._is_open(fix, VERY_UNLIKELY):
+                    yield fix
+        possible = [self._possible(step) for step in sorted(self._tests, key=_rank)]
         for tests in possible:
-            if all(is_open(test, UNLIKELY) for test in tests):
+            if tests and all(self._is_open(test, UNLIKELY) for test in tests):
                 yield tests[0]
-        for enough in UNLIKELY, VERY_UNLIKELY:
+        for enough in (UNLIKELY, VERY_UNLIKELY):
             for tests in possible:
-                yield from (test for test in tests[:-1] or tests if is_open(test, enough))
+                milder = [test for test in tests if test.milder]
+                yield from (test for test in milder or tests if self._is_open(test, enough))
+
+    def _is_open(self, test: _Test, enough: float) -> bool:
+        """Whether further runs may bring the chance of a coincidence down to ``enough``."""
+        counts = self._trials.counts(test.plan)
+        is_mostly_unclear = counts.unclear + counts.related > counts.passed + 1
+        if is_mostly_unclear or counts.begun >= MOST_RUNS:
+            return False
+        return self._outcome(test, hopes=True).chance > enough
 
     def _possible(self, step: Step) -> list[_Test]:
         """The tests that can still show that a step is needed."""
@@ -175,7 +181,8 @@ class Needs:
     def _outcome(self, test: _Test, *, hopes: bool = False) -> _Outcome:
         """The stronger of two comparisons. If it ``hopes``, pending runs support the claim."""
         trials = self._trials
-        whole, changed = trials.counts(self._varied.same()), trials.counts(test.plan)
+        whole = trials.counts(self._varied.same())
+        changed = trials.counts(test.plan)
         exact = _compared(whole.failed, whole, changed, hopes=hopes)
         has_own_pass = trials.has_passed(test.plan) or (hopes and changed.pending)
         if not (test.step and has_own_pass):
@@ -215,8 +222,11 @@ class Needs:
     def _name(self, step: Step) -> str:
         """A needed step may have details that no test has shown to matter."""
         milder = (test for test in self._possible(step) if test.milder)
-        is_open = any(self._chance(test) > UNLIKELY for test in milder) or self._enough(step)[1:]
-        return f"step {self._number(step)}{', or a milder form of it' if is_open else ''}"
+        has_untested_form = any(self._chance(test) > UNLIKELY for test in milder)
+        name = f"step {self._number(step)}"
+        if has_untested_form or len(self._enough(step)) > 1:
+            return f"{name}, or a milder form of it"
+        return name
 
     def _mildest(self, step: Step) -> Step:
         return next(iter(self._enough(step)), step)
@@ -229,28 +239,53 @@ class Needs:
         """A sentence for each test with a result, and one for the steps that have none."""
         if sync := self.missing_sync:
             yield f"When the disk added the missing sync, {self._passes(self._fixes[sync])}."
-        untested, needless = list[int](), list[int]()
+        untested: list[int] = []
+        needless: list[int] = []
         for step, tests in self._tests.items():
-            name = f"step {self._number(step)}"
+            number = self._number(step)
             if self._has_failed(tests[-1]):
-                needless.append(self._number(step))
+                needless.append(number)
                 continue
-            if enough := [*map(self._varied.subject, self._enough(step))]:
-                yield f"A run failed too when {name} was only {', or '.join(enough)}."
-            for test in (proofs := self._proofs(step)):
-                change = f"Without {name}"
-                if test.milder:
-                    change = f"When {name} was only {self._varied.subject(test.milder)}"
-                yield f"{change}, {self._passes(test)}."
-            if not proofs and self._number(step):
-                untested.append(self._number(step))
+            yield from self._evidence_for(step)
+            if number and not self._proofs(step):
+                untested.append(number)
         if needless:
             yield f"A run without step {_either(needless)} failed too."
         if untested:
             yield f"There were too few runs to tell whether it needs step {_either(untested)}."
 
+    def _evidence_for(self, step: Step) -> Iterator[str]:
+        name = f"step {self._number(step)}"
+        if enough := [self._varied.subject(milder) for milder in self._enough(step)]:
+            yield f"A run failed too when {name} was only {', or '.join(enough)}."
+        for test in self._proofs(step):
+            if test.milder:
+                milder = self._varied.subject(test.milder)
+                yield f"When {name} was only {milder}, {self._passes(test)}."
+            else:
+                yield f"Without {name}, {self._passes(test)}."
+
     def _passes(self, test: _Test) -> str:
         return f"0 of {counted(self._outcome(test).passed, 'run')} failed"
+
+
+def _is_vague(rate: Rate) -> bool:
+    """Whether a fix would need many passes, even if all pending runs fail."""
+    if not rate.failed:
+        return False
+    needed = runs_needed(rate + Rate(failed=rate.pending))
+    return needed is None or needed > FEW_PASSES
+
+
+def _is_short(rate: Rate) -> bool:
+    """Whether too few repetitions have counted, although most do."""
+    return rate.tried + rate.pending < REPETITIONS and rate.unclear <= rate.tried
+
+
+def _rank(step: Step) -> tuple[bool, int]:
+    """The time may not suffice for all steps. Late ones that harm a server say the most."""
+    only_hits_links = step.ways <= {HOLD, CUT, RESET}
+    return only_hits_links, -step.number
 
 
 def _either(numbers: Sequence[int]) -> str:

@@ -23,7 +23,8 @@ from harness.nemesis.walk.steps.crashes import CrashStep
 from harness.nemesis.walk.ways import POWER
 
 NODE_GUESSES = 3
-MOST_ROUNDS, STEPS_OF_TRIAL = 5, 20
+MOST_ROUNDS = 5
+STEPS_OF_TRIAL = 20
 
 
 @dataclass(frozen=True)
@@ -59,17 +60,24 @@ class Variations:
 
     def only(self, steps: Sequence[Step]) -> Plan:
         """The plan with these steps. Without any, it has only the load and the other faults."""
-        plan, walk = self.failure.plan, self.failure.walk
-        if steps:
-            last = self._before_violation[len(self.steps) :]
-            # A test of one step needs the same rounds as the run with which it is compared.
-            rounds = self.rounds(len(steps) if len(steps) + 1 < len(self.steps) else 0)
-            return with_steps(plan, walk, needless_heal_removed([*steps]) + last, rounds)
-        schedule = tuple(planned for planned in plan.schedule if planned.id != walk)
+        if not steps:
+            return self._without_walk()
+        final_heal = self._before_violation[len(self.steps) :]
+        # A test of one step needs the same rounds as the run with which it is compared.
+        lacks_several = len(steps) < len(self.steps) - 1
+        rounds = self.rounds(len(steps)) if lacks_several else self.rounds()
+        taken = needless_heal_removed(list(steps)) + final_heal
+        return with_steps(self.failure.plan, self.failure.walk, taken, rounds)
+
+    def _without_walk(self) -> Plan:
+        """The load ends in the second of the violation."""
+        plan = self.failure.plan
+        schedule = tuple(planned for planned in plan.schedule if planned.id != self.failure.walk)
         spec = replace(plan.spec, time_limit_s=float(self.failure.at_ns // SECOND + 1))
         return without_idle_nemeses(replace(plan, spec=spec, schedule=schedule))
 
     def same(self) -> Plan:
+        """The plan that repeats the failure."""
         return self.only(self.steps) if self.steps else self.failure.plan
 
     def without(self, *left_out: Step) -> Plan:
@@ -80,8 +88,9 @@ class Variations:
         walk = planned_walk(self.failure.plan, self.failure.walk)
         allowed = walk.fault.params.get("ways") if walk else ()
         for simpler in step.simpler():
-            if isinstance(allowed, tuple) and simpler.ways <= {*allowed}:
-                yield simpler, self.only([simpler if one == step else one for one in self.steps])
+            if isinstance(allowed, tuple) and simpler.ways <= set(allowed):
+                steps = [simpler if other == step else other for other in self.steps]
+                yield simpler, self.only(steps)
 
     def softer(self, step: Step) -> Iterator[tuple[Step, Plan]]:
         """Those of :meth:`simpler` whose difference a cause can name."""
@@ -102,7 +111,10 @@ class Variations:
         """Without all faults beside the walk, and then without each of them."""
         plan = self.failure.plan
         others = [planned for planned in plan.schedule if planned.id != self.failure.walk]
-        for left_out in [others, *([one] for one in others)] if others else ():
+        if not others:
+            return
+        choices = [others] + [[planned] for planned in others]
+        for left_out in choices:
             schedule = tuple(planned for planned in plan.schedule if planned not in left_out)
             yield replace(plan, schedule=schedule)
 
@@ -127,5 +139,6 @@ def _is_idle(step: Step) -> bool:
 
 
 def _moved(steps: Sequence[Step], kept: Sequence[int]) -> list[Step]:
+    """The steps that are possible with only the nodes at the places ``kept``."""
     places = {old: new for new, old in enumerate(kept)}
     return [*filter(None, (step.moved(places) for step in steps))]

@@ -63,21 +63,25 @@ class Examination(Reduction):
         """
         if self.depths(lambda timeline: timeline.life.error):
             return None
-        for depth in self.depths(lambda timeline: timeline.life.loses_power)[-1:]:
-            crashed, after = self.last.lineage()[depth - 1 : depth + 1]
-            own = (site for site in await self._lost(depth) if site.life is crashed)
-            lost = [site for site in own if diagnoses.added_sync(site.kind) in known]
-            names = await self._needed_syncs(depth, lost)
-            sites = [site for site in lost if [site.change.name] == names]
-            if sites and await self._has_place_for_sync(depth, sites[-1]):
-                return diagnoses.missing_sync(sites[0], crashed.position_of(after.life.state))
+        losses = self.depths(lambda timeline: timeline.life.loses_power)
+        if not losses:
+            return None
+        depth = losses[-1]
+        crashed, after = self.last.lineage()[depth - 1 : depth + 1]
+        own = (site for site in await self._lost(depth) if site.life is crashed)
+        lost = [site for site in own if diagnoses.added_sync(site.kind) in known]
+        names = await self._needed_syncs(depth, lost)
+        sites = [site for site in lost if [site.change.name] == names]
+        if sites and await self._has_place_for_sync(depth, sites[-1]):
+            return diagnoses.missing_sync(sites[0], crashed.position_of(after.life.state))
         return None
 
     async def _cause(self) -> Diagnosis | None:
-        for depth in self.depths(lambda timeline: timeline.life.error):
-            return await self._of_error(depth)
-        for depth in self.depths(lambda timeline: timeline.life.state.kind != KILL)[-1:]:
-            return await self._of_loss(depth)
+        """Examines the first disk error, or else the last loss of data, or else the last kill."""
+        if errors := self.depths(lambda timeline: timeline.life.error):
+            return await self._of_error(errors[0])
+        if losses := self.depths(lambda timeline: timeline.life.state.kind != KILL):
+            return await self._of_loss(losses[-1])
         kills = self.depths(lambda timeline: not (timeline.life.is_plain or timeline.is_orderly))
         return await self._of_kill((kills or self.depths(bool))[-1])
 
@@ -88,7 +92,8 @@ class Examination(Reduction):
         assert hit.life.error
         later = [timeline.life for timeline in self.last.lineage()[depth + 1 :]] or [LAST_LIFE]
         stop = replace(later[0], state=CrashState(position + 1), is_early=True)
-        site, result = Site(hit, position), await self.trial(Case(hit, (stop, *later[1:])))
+        site = Site(hit, position)
+        result = await self.trial(Case(hit, (stop, *later[1:])))
         if not result.failure:
             return diagnoses.mishandled_error(site, hit.life.error.how)
         if not is_violation(result) or site.change.verb not in ("write", "sync"):
@@ -104,8 +109,10 @@ class Examination(Reduction):
         lineage = self.last.lineage()
         if depth >= len(lineage):
             return None
-        after, crashed = lineage[depth], lineage[depth - 1]
-        life, position = after.life, crashed.position_of(after.life.state)
+        after = lineage[depth]
+        crashed = lineage[depth - 1]
+        life = after.life
+        position = crashed.position_of(after.life.state)
         if life.state.kind == CUT_WRITE:  # The reduction has tried the kill before it.
             site = Site(crashed, position)
             return diagnoses.incomplete_write(site, shows_later=after is not self.last)
@@ -122,7 +129,8 @@ class Examination(Reduction):
             if not await self.adopt(self.varied(depth, life)) or depth >= len(self.last.lineage()):
                 return None
         own = [one for one in lost if one.change.name == site.change.name]
-        for earlier in [one for one in own if one.life is not crashed][-1:]:
+        if of_earlier_lives := [one for one in own if one.life is not crashed]:
+            earlier = of_earlier_lives[-1]
             before = self.last
             diagnosis = await self._of_earlier_life(depth, earlier)
             if diagnosis or earlier == site or self.last is not before:
@@ -147,7 +155,8 @@ class Examination(Reduction):
     async def _lost(self, depth: int) -> list[Site]:
         """The operations that the crash before a life has undone, the oldest first."""
         lineage = self.last.lineage()[: depth + 1]
-        crashed, life = lineage[-2], lineage[-1].life
+        crashed = lineage[-2]
+        life = lineage[-1].life
         place = crashed.node, crashed.log, crashed.in_log(life.state), life.synced
         fates = await self.servers.disk.fates(*place, is_early=life.is_early)
         return [
@@ -175,7 +184,9 @@ class Examination(Reduction):
 
     async def _has_place_for_sync(self, depth: int, site: Site) -> bool:
         """Whether the same loss is harmless between an operation and its added sync."""
-        life, change, files = self.last.lineage()[depth].life, site.change, site.life.files
+        life = self.last.lineage()[depth].life
+        change = site.change
+        files = site.life.files
         if change.is_mapped:  # Its time is unknown. It has its sync if that was about to come.
             rest = (at for at in range(site.position, len(files)) if not files[at].is_mapped)
             following = next(rest, None)
@@ -189,7 +200,8 @@ class Examination(Reduction):
         """The lost operation came before a kill, which is needless if a power loss there fails."""
         lineage = self.last.lineage()
         own = lineage.index(site.life) + 1
-        life, position = lineage[depth].life, lineage[own].life.state.position
+        life = lineage[depth].life
+        position = lineage[own].life.state.position
         states = (CrashState(position, UNSYNCED, "", variant) for variant in (0, 1))
         if await self.adopt(*(Case(site.life, (replace(life, state=state),)) for state in states)):
             return await self._of_loss(own)
@@ -202,10 +214,12 @@ class Examination(Reduction):
         lineage = self.last.lineage()
         if depth >= len(lineage):
             return None
-        life, crashed = lineage[depth].life, lineage[depth - 1]
+        life = lineage[depth].life
+        crashed = lineage[depth - 1]
         if crashed.peers and not life.is_alone:  # The peers would return to other moments too.
             return None
-        position, shows_later = crashed.position_of(life.state), lineage[depth] is not self.last
+        position = crashed.position_of(life.state)
+        shows_later = lineage[depth] is not self.last
         moments = [
             replace(life, state=CrashState(at), is_early=is_early)
             for at in range(0 if crashed.parent else self.servers.first_position, position + 1)
@@ -263,7 +277,8 @@ class Examination(Reduction):
                 return diagnoses.missing_sync(site, position)
         longer = Life(CrashState(END), (START, *[WRITE] * MAPPED_WRITES))
         cases = Case(crashed, (LAST_LIFE,)), Case(crashed, (longer, LAST_LIFE))
-        before, names = self.last, {site.change.name for site in sites}
+        before = self.last
+        names = {site.change.name for site in sites}
         if sites and await self.adopt(*cases) and self.last.life.loses_power:
             diagnosis = await self._of_loss(len(self.last.lineage()) - 1)
             if diagnosis and diagnosis.repair in names:
