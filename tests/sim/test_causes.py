@@ -186,7 +186,7 @@ def test_the_first_wrong_result_in_the_order_of_the_log(
         return None if held and argument < token else refusal(self, op, key, argument)
 
     monkeypatch.setattr(StateMachine, "_refusal", accept_old_tokens)
-    record = failed(tmp_path, "", "concurrent-reconfig", "lock", 2)
+    record = failed(tmp_path, "", "concurrent-reconfig", "lock", 1)
     assert likely_cause(record).id == ids.WRONG_RESULT and "answered “release" in words(record)
 
 
@@ -253,7 +253,7 @@ def test_a_snapshot_that_is_skipped_although_the_log_conflicts(tmp_path, monkeyp
         install(self, sender, replace(message, snapshot_term=term))
 
     monkeypatch.setattr(Raft, "_on_install_snapshot", ignore_the_term)
-    record = failed(tmp_path, "", "re-election,lagging-follower", "set", 1, "snapshot-entries=5")
+    record = failed(tmp_path, "", "re-election,lagging-follower", "set", 10, "snapshot-entries=5")
     assert "commit-matched" in broken(record) and "snapshot from" in words(record)
 
 

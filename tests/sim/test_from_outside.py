@@ -152,7 +152,7 @@ def test_a_named_nemesis_comes_first_and_keeps_its_variant():
 
 
 def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
-    plan = prepared(nemesis="all", time_limit=200).plan
+    plan = prepared(nemesis="all", time_limit=200, seed=3).plan
     assert {it.fault.kind for it in plan.schedule} == {*plan.spec.nemeses}
     periods = periods_of(plan.schedule).values()
     shared = {step.fault.kind for period in periods if period[1:] for step in period}

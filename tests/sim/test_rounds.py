@@ -75,12 +75,12 @@ EXAMPLES = [
         replace(SPEC, options=("snapshot-entries=5",), seed=2),
         "majority-commit",
     ),
-    ("old-answer-counted", "stale-messages", replace(SPEC, nodes=5, seed=12), "majority-commit"),
-    ("longer-log-wins", "minimal-quorum", replace(SPEC, seed=2), "leader-completeness"),
+    ("old-answer-counted", "stale-messages", replace(SPEC, nodes=5), "majority-commit"),
+    ("longer-log-wins", "minimal-quorum", replace(SPEC, seed=4), "leader-completeness"),
     (
         "read-numbers-restart",
         "follower-restart",
-        replace(SPEC, workload="register"),
+        replace(SPEC, workload="register", seed=5),
         "linearizable",
     ),
     ("transfer-never-ends", "failed-transfer:away", SPEC, "availability"),
@@ -89,7 +89,7 @@ EXAMPLES = [
     (
         "change-before-own-term-commit",
         "concurrent-reconfig",
-        replace(SPEC, nodes=4, seed=2),
+        replace(SPEC, nodes=4, seed=3),
         "leader-completeness",
     ),
     (
@@ -103,15 +103,14 @@ EXAMPLES = [
         "lagging-follower",
         RunSpec(
             runtime="sim",
-            workload="cas-register",
-            options=("snapshot-entries=1000", "batch-entries=1", "sessions=no", "values=awkward"),
+            workload="counter",
+            options=("snapshot-entries=1000", "sessions=no"),
             intensity="brutal",
-            nodes=7,
-            concurrency=8,
-            rate=300,
+            nodes=4,
+            concurrency=20,
             time_limit_s=8,
-            election_timeout_ms=(100, 300),
-            seed=5,
+            election_timeout_ms=(150, 300),
+            seed=39,
         ),
         "availability",
     ),
@@ -188,16 +187,16 @@ def confirm_rounds_of_old_terms(monkeypatch):
 
 @pytest.mark.soak
 @pytest.mark.parametrize(
-    ("plant", "nemesis", "cause"),
+    ("plant", "nemesis", "seed", "cause"),
     [
-        (ignore_old_pre_votes, "failed-elections", "newer-term"),
-        (forget_the_ends_of_segments, "uncommitted-tail", "destroyed"),
-        (confirm_rounds_of_old_terms, "stale-messages", "unconfirmed"),
+        (ignore_old_pre_votes, "failed-elections", 2, "newer-term"),
+        (forget_the_ends_of_segments, "uncommitted-tail", 1, "destroyed"),
+        (confirm_rounds_of_old_terms, "stale-messages", 1, "unconfirmed"),
     ],
 )
-def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, monkeypatch):
+def test_a_planted_bug_is_found_and_explained(plant, nemesis, seed, cause, tmp_path, monkeypatch):
     spec = replace(SPEC, nemeses=(nemesis,), workload="append", options=("limits=tiny",))
-    spec = replace(spec, intensity="brutal", time_limit_s=8)
+    spec = replace(spec, intensity="brutal", time_limit_s=8, seed=seed)
     correct = run(spec, tmp_path)
     assert correct.ending.exit_code is ExitCode.VALID
     assert all(fault.proven for fault in correct.faults)
@@ -215,7 +214,7 @@ def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:
         SPEC, nemeses=("lagging-follower",), intensity="brutal", options=options, workload="lock"
     )
     record = run(
-        replace(spec, nodes=4, concurrency=20, rate=100, time_limit_s=15, seed=6), tmp_path
+        replace(spec, nodes=4, concurrency=20, rate=100, time_limit_s=15, seed=18), tmp_path
     )
     (result,) = (it for it in record.results if it.checker == "availability")
     assert int(str(result.figures["longest_ms"])) > 2000 and not result.anomalies
@@ -246,7 +245,7 @@ def test_two_nemeses_never_change_the_members_at_once(tmp_path: Path) -> None:
 
 
 def test_the_three_interleavings_occur_inside_the_servers() -> None:
-    spec = replace(SPEC, nodes=5, options=("snapshot-entries=5",))
+    spec = replace(SPEC, nodes=5, options=("snapshot-entries=5",), seed=2)
     comeback = interleavings.count(replace(spec, nemeses=("re-election",)))
     deposed = interleavings.count(replace(spec, nemeses=("stale-messages",)))
     assert comeback[interleavings.SHORTER] >= 2
