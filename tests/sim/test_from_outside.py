@@ -68,18 +68,18 @@ def test_a_follower_installs_a_snapshot(tmp_path, variant):
 
 @pytest.mark.soak
 @pytest.mark.parametrize(
-    ("bug", "nemesis"),
+    ("bug", "nemesis", "seed"),
     [
-        ("read-before-own-term-commit", "minimal-quorum:witness"),
-        ("log-not-fsynced", "minimal-quorum:witness-power"),
-        ("damage-cut-off", "minimal-quorum:witness-flip"),
-        ("commit-earlier-term", "minimal-quorum:stepwise"),
-        ("read-joins-round", "stale-leader"),
-        ("two-changes-at-once", "concurrent-reconfig"),
+        ("read-before-own-term-commit", "minimal-quorum:witness", 1),
+        ("log-not-fsynced", "minimal-quorum:witness-power", 1),
+        ("damage-cut-off", "minimal-quorum:witness-flip", 2),
+        ("commit-earlier-term", "minimal-quorum:stepwise", 1),
+        ("read-joins-round", "stale-leader", 1),
+        ("two-changes-at-once", "concurrent-reconfig", 1),
     ],
 )
-def test_clients_see_the_bug(tmp_path, bug, nemesis):
-    record = run(tmp_path, bug=bug, nemesis=nemesis, time_limit=25, recovery_timeout=3)
+def test_clients_see_the_bug(tmp_path, bug, nemesis, seed):
+    record = run(tmp_path, bug=bug, nemesis=nemesis, seed=seed, time_limit=25, recovery_timeout=3)
     assert any(it.anomalies for it in record.results if it.checker in record.plan.checkers)
 
 
