@@ -81,6 +81,7 @@ def test_a_simulated_suite_leaves_a_rate_so_that_one_call_confirms_the_fix(tmp_p
     assert confirmed(run)["answer"] == "fixed"
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("rare", "counts"), [(False, (4, 4)), (True, (1, 12))])
 def test_findings_share_their_repetitions_until_the_rarest_has_a_rate(
     run, monkeypatch, rare, counts
@@ -113,6 +114,7 @@ def test_passes_prove_nothing_without_a_rate(run):
     assert "its rate is unknown" in after["text"]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("has_changed", [False, True])
 def test_changed_code_is_named_before_the_trials_that_cannot_measure_it(run, has_changed):
     original, said = replace(load_run(run), setup=Setup(code="other" if has_changed else "")), []
@@ -120,6 +122,7 @@ def test_changed_code_is_named_before_the_trials_that_cannot_measure_it(run, has
     assert (said[0] == NO_RATE) is has_changed
 
 
+@pytest.mark.soak
 def test_each_measurement_counts_and_has_new_seeds(run, monkeypatch):
     seeds, make = [], trials.run_quietly
 
@@ -137,6 +140,7 @@ def test_each_measurement_counts_and_has_new_seeds(run, monkeypatch):
     assert len({*seeds, load_run(run).plan.spec.seed}) == 21
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("bugs", "answer"), [((), Answer.FIXED), (("local-read-follower",), Answer.STILL_THERE)]
 )
@@ -158,6 +162,7 @@ def test_a_slower_system_gets_the_time_for_as_many_writes(run, monkeypatch, bugs
     assert load_run(run).repeats.counts == {"replays": (5, 5)}
 
 
+@pytest.mark.soak
 def test_a_frequent_defect_does_not_raise_the_rate_of_a_rare_one(tmp_path):
     options = "--runtime=sim --nodes=3 --nemesis=partition:leader --time-limit=4 --keep-going"
     options += " --workload=set --rate=40 --seed=1 --bug=early-ack --bug=local-read-follower"
@@ -189,6 +194,7 @@ def test_a_damaged_cluster_gives_no_rate(run, monkeypatch, good_checks):
     assert not load_run(run).repeats.counts
 
 
+@pytest.mark.soak
 def test_an_accepted_finding_is_still_there(run):
     (run / "repeats.json").write_text('{"counts": {"replays": [5, 5]}}')
     finding = load_run(run).ending.own.id
@@ -227,6 +233,7 @@ def left_out(monkeypatch):
     return faults
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_a_small_run_begins_its_reports_with_its_steps(tmp_path, left_out):
     walk = forgetful_walk(tmp_path)

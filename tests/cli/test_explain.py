@@ -166,6 +166,7 @@ def test_what_cannot_be_explained_gets_one_line(failing: Path, tmp_path: Path) -
     assert not [*tmp_path.rglob("explanation.json")]
 
 
+@pytest.mark.soak
 def test_a_partial_result_does_not_replace_a_complete_one(
     failing: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -189,6 +190,7 @@ def test_without_time_nothing_is_stored(failing: Path, tmp_path: Path) -> None:
     assert load_run(failing).explanation is None
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("number", [signal.SIGINT, in_soak(signal.SIGTERM)])
 def test_an_interruption_keeps_the_result_and_leaves_nothing_else(
     number: int, failing: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -81,6 +81,7 @@ def test_at_its_limit_the_search_keeps_the_smallest_run(
     assert load_run(tmp_path / answer["run"]).ending.word == "invalid"
 
 
+@pytest.mark.soak
 def test_after_ctrl_c_the_search_keeps_the_smallest_run(failing: Path, tmp_path: Path) -> None:
     shrinking = start("shrink", str(failing), "--budget", "600", cwd=tmp_path)
     assert shrinking.stdout is not None

@@ -138,6 +138,7 @@ def test_a_race_is_found_and_shrink_aims_at_the_functions_of_its_holds(server, t
     assert smallest.plan.schedule[0].fault.params[STEPS] == ("sum in counter",)
 
 
+@pytest.mark.soak
 def test_the_same_server_with_a_lock_passes(server, tmp_path):
     with first_fault_until(are_conclusive):
         record = run(server, "pause:threads", tmp_path)

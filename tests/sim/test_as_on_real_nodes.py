@@ -83,6 +83,7 @@ def test_a_returning_leader_gets_writes_that_no_client_overwrites(
         assert any(0 <= it.start - moment_ns < 10**8 for it in there)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("trials_fail", [True, False])
 def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
     first: RunRecord,

@@ -24,6 +24,7 @@ from harness.target.raft.ready import LEADER
 from harness.target.requests import Pending
 from harness.target.state_machine import Result, StateMachine
 from harness.target.storage import Storage
+from tests.support.marks import every
 
 pytestmark = pytest.mark.slow
 
@@ -61,35 +62,38 @@ def words(record: RunRecord) -> str:
 
 @pytest.mark.parametrize(
     ("bug", "nemesis", "workload", "seed", "cause", "name"),
-    [
-        ("local-read-leader", "partition:leader", "register", 1, ids.OLD_LEADER, "read-quorum"),
-        (
-            "local-read-follower",
-            "partition",
-            "register",
-            1,
-            ids.LAGGING_FOLLOWER,
-            "await-read-index",
-        ),
-        (
-            "read-before-applied",
-            "reorder,slow",
-            "append",
-            15,
-            ids.LAGGING_FOLLOWER,
-            "await-read-index",
-        ),
-        ("retry-applied-twice", "churn", "append", 2, ids.APPLIED_TWICE, "session"),
-        (
-            "fails-then-commits",
-            "churn:message,transfer",
-            "append",
-            1,
-            ids.REFUSED_BUT_APPLIED,
-            "stepped-down",
-        ),
-        ("element-once", "kill", "append", 1, ids.WRONG_RESULT, "right-result"),
-    ],
+    every(
+        2,
+        [
+            ("local-read-leader", "partition:leader", "register", 1, ids.OLD_LEADER, "read-quorum"),
+            (
+                "local-read-follower",
+                "partition",
+                "register",
+                1,
+                ids.LAGGING_FOLLOWER,
+                "await-read-index",
+            ),
+            (
+                "read-before-applied",
+                "reorder,slow",
+                "append",
+                15,
+                ids.LAGGING_FOLLOWER,
+                "await-read-index",
+            ),
+            ("retry-applied-twice", "churn", "append", 2, ids.APPLIED_TWICE, "session"),
+            (
+                "fails-then-commits",
+                "churn:message,transfer",
+                "append",
+                1,
+                ids.REFUSED_BUT_APPLIED,
+                "stepped-down",
+            ),
+            ("element-once", "kill", "append", 1, ids.WRONG_RESULT, "right-result"),
+        ],
+    ),
 )
 def test_the_cause_is_that_of_the_bug(
     bug: str, nemesis: str, workload: str, seed: int, cause: str, name: str, tmp_path: Path

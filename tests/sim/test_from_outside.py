@@ -15,6 +15,7 @@ from harness.runs.plan.prepare import prepare
 from harness.series.choice.swarm import swarm
 from harness.workloads.append import Append
 from tests.sim.outside import hide_internals, prepared, run
+from tests.support.marks import every
 
 
 @pytest.fixture(autouse=True)
@@ -36,18 +37,21 @@ def test_the_strong_faults_of_a_workload_come_often(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("nemesis", "achievement"),
-    [
-        ("minimal-quorum:cut", "unequal"),
-        ("minimal-quorum:witness-power", "witnesses"),
-        ("minimal-quorum:stepwise", "elections"),
-        ("stale-messages", "returns"),
-        ("stale-leader", "unaware"),
-        ("failed-transfer", "resumed"),
-        ("lagging-follower", "recoveries"),
-        ("failed-elections", "elections"),
-        ("concurrent-reconfig", "elections"),
-        ("shuffle", "transfers"),
-    ],
+    every(
+        3,
+        [
+            ("minimal-quorum:cut", "unequal"),
+            ("minimal-quorum:witness-power", "witnesses"),
+            ("minimal-quorum:stepwise", "elections"),
+            ("stale-messages", "returns"),
+            ("stale-leader", "unaware"),
+            ("failed-transfer", "resumed"),
+            ("lagging-follower", "recoveries"),
+            ("failed-elections", "elections"),
+            ("concurrent-reconfig", "elections"),
+            ("shuffle", "transfers"),
+        ],
+    ),
 )
 def test_rounds_reach_their_goal_without_terms_and_logs(tmp_path, nemesis, achievement):
     record = run(tmp_path, nemesis=nemesis, time_limit=4, rate=10)
