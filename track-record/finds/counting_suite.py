@@ -12,19 +12,24 @@ from __future__ import annotations
 import os
 import shutil
 import sys
-from dataclasses import replace
+from collections.abc import Mapping
+from dataclasses import fields, replace
 from pathlib import Path
 from threading import Lock
+from typing import Any
 
 from harness.cli import main
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, Verdict
+from harness.runs.plan import config
 from harness.series.job import SuiteJob
 from harness.suite_results.campaign import RunSummary
 
 _FINDS = Path(os.environ["FINDS"])
 _OWNS_ENVIRONMENT = Lock()
+_PROMISE = "after-disk-error"
+"""The sets state this promise. Version 0.9.0 infers it, and refuses the option."""
 _summary = SuiteJob.summary
 _complete = SuiteJob.complete
 
@@ -63,8 +68,22 @@ def complete(job: SuiteJob, record: RunRecord, tried: RunSummary) -> RunSummary:
     return _complete(job, replace(record, results=results), passed)
 
 
+def leave_out_promise() -> None:
+    read_tables = config._tables
+
+    def tables(path: Path) -> Mapping[str, Any]:
+        found = read_tables(path)
+        found.get("run", {}).pop(_PROMISE, None)
+        return found
+
+    config._tables = tables
+    sys.argv[:] = [word for word in sys.argv if not word.startswith(f"--{_PROMISE}=")]
+
+
 SuiteJob.summary = summary
 SuiteJob.complete = complete
+if not any(field.name == "after_disk_error" for field in fields(RunSpec)):
+    leave_out_promise()
 
 if __name__ == "__main__":
     sys.exit(main())
