@@ -11,15 +11,11 @@ minute, the suite ends with exit code 5.
 
 from __future__ import annotations
 
-import fcntl
 import logging
-import os
-import tempfile
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, wait
-from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -28,6 +24,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.plan import VM, RunSpec
 from harness.core.verdict import ExitCode
 from harness.series.driver import POLL_S
+from harness.series.executors.machine_lock import machine
 from harness.series.executors.worker_pool import AHEAD
 from harness.series.job import SuiteJob
 from harness.suite_results.campaign import RunSummary
@@ -190,20 +187,3 @@ def on_worker(attempt: SuiteJob, specs: Sequence[RunSpec], alone: bool) -> list[
             if time.monotonic() > until:
                 break
     return made
-
-
-@contextmanager
-def machine(*, alone: bool) -> Iterator[None]:
-    """Waits until this machine is free for a run, and reserves it inside this context.
-
-    With ``alone``, there is no other run on the machine at the same time. Runs on real nodes need
-    this. Simulated runs of several workers can share the machine.
-    """
-    folder = Path(tempfile.gettempdir()) / f"quorum-harness-{os.getuid()}"
-    folder.mkdir(exist_ok=True)
-    with (folder / "turn").open("w") as turn, (folder / "machine").open("w") as machine:
-        # A process that waits for the machine holds the turn, so that later ones cannot overtake.
-        fcntl.flock(turn, fcntl.LOCK_EX)
-        fcntl.flock(machine, fcntl.LOCK_EX if alone else fcntl.LOCK_SH)
-        fcntl.flock(turn, fcntl.LOCK_UN)
-        yield

@@ -10,7 +10,7 @@ import threading
 
 import pytest
 
-from harness.series.executors.dask_executor import machine
+from harness.series.executors.machine_lock import machine
 
 
 def test_a_run_on_real_nodes_has_the_machine_to_itself(
