@@ -12,7 +12,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import takewhile
+from itertools import groupby, takewhile
 from operator import attrgetter
 from pathlib import Path
 
@@ -31,6 +31,7 @@ from harness.runs.plan.system_name import system_name
 from harness.series.choice.explorer import Explorer
 from harness.series.driver import Budget, Executor, run_series
 from harness.series.executors.dask_executor import DaskExecutor
+from harness.series.executors.dask_nodes import DaskNodes
 from harness.series.executors.side_by_side import on_real_nodes
 from harness.series.executors.worker_pool import on_all_cores
 from harness.series.exploration import Exploration
@@ -158,14 +159,14 @@ def run_suite(
         else:
             runs, learn, on_start = _lacking(log, specs, fits), log.add_listed, None
         executor: Executor
-        # Two workers must not inject faults into the same machines, so these runs stay here.
-        if scheduler and not specs[0].is_remote:
-            executor = DaskExecutor(scheduler, job, is_real, {*map(is_real, specs)})
-        elif is_real(specs[0]):
+        if not is_real(specs[0]):
+            executor = DaskExecutor(scheduler, job) if scheduler else on_all_cores(job, jobs)
+        elif _stays_here(specs[0], scheduler):
             job = replace(job, on_start=on_start)
             executor = on_real_nodes(specs, job, jobs, log.progress.line, ordered=False)
         else:
-            executor = on_all_cores(job, jobs)
+            job = replace(job, on_start=on_start)
+            executor = DaskNodes(scheduler, job, jobs, log.progress.line)
         # Simulations are submitted in advance, so only the oldest ones take place.
         most = None if scheduler or is_real(specs[0]) else jobs or cores()
         return run_series(
@@ -182,13 +183,10 @@ def run_suite(
         with reporting_full_disk(scratch):
             scratch.mkdir()
         simulators = {spec.runtime for spec in every if _has_own_time(spec, bool(scheduler))}
-        # Simulations would take the processors from real nodes, so each kind has its turn. The
-        # time that the second kind does not use goes to the first.
-        first = [spec for spec in every if (spec.is_remote if scheduler else not is_real(spec))]
-        second = [spec for spec in every if spec not in first]
-        turns = (first, len(first) / len(every)), (second, 1), (second and first, 1)
-        for specs, share in turns:
-            if specs and not log.full_disk and run(specs, budget.part(share)):
+        for specs, share in _turns(
+            every, lambda spec: (is_real(spec), _stays_here(spec, scheduler))
+        ):
+            if not log.full_disk and run(specs, budget.part(share)):
                 return ExitCode.UNKNOWN if explorer and log.has_question else ExitCode.VIOLATION
         has_used_budget = not log.full_disk
     except KeyboardInterrupt:
@@ -204,6 +202,25 @@ def run_suite(
         if explorer:
             _store_gaps(log, explorer, has_used_budget=has_used_budget)
     return log.code
+
+
+def _stays_here(spec: RunSpec, scheduler: str) -> bool:
+    """Two Dask workers must not inject faults into the same machines."""
+    return spec.is_remote or not scheduler
+
+
+def _turns(
+    specs: Sequence[RunSpec], kind_of: Callable[[RunSpec], tuple[bool, ...]]
+) -> Iterator[tuple[list[RunSpec], float]]:
+    """The runs of each kind, with their share of the remaining budget.
+
+    Simulations would take the processors from real nodes, so each kind has its turn. The time that
+    the last kind does not use goes to the others.
+    """
+    kinds = [[*runs] for _, runs in groupby(sorted(specs, key=kind_of), kind_of)]
+    for turns in (kinds, kinds[:-1]):
+        for index, runs in enumerate(turns):
+            yield runs, len(runs) / sum(map(len, turns[index:]))
 
 
 def _store_gaps(log: SuiteLog, explorer: Explorer, *, has_used_budget: bool) -> None:

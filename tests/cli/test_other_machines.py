@@ -262,7 +262,7 @@ def test_a_suite_asks_again_when_it_is_resumed(terminal: Terminal) -> None:
 
 
 def test_dask_workers_get_no_runs_on_other_machines(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("harness.series.suite.DaskExecutor")
+    monkeypatch.delattr("harness.series.suite.DaskNodes")
     Path("harness.toml").write_text(CONFIG)
     assert harness("suite --test-count 1 --scheduler unused --yes").returncode in RAN
     assert calls("provision") == ["provision a b"]
