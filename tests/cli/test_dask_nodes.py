@@ -178,6 +178,7 @@ def test_a_machine_carries_several_runs_and_each_is_chosen_when_it_has_room(clus
     assert not [*cluster.folder.glob("dask-scratch-space*/worker-*/tmp*")]
 
 
+@pytest.mark.soak
 def test_a_run_that_loses_its_host_again_and_again_gets_an_error(cluster, tmp_path, monkeypatch):
     monkeypatch.setattr(dask_nodes, "MOST_LOSSES", 2)
     with closing(Series(cluster.address, tmp_path, jobs=1, count=1)) as series:
@@ -191,6 +192,7 @@ def test_a_run_that_loses_its_host_again_and_again_gets_an_error(cluster, tmp_pa
     assert result.sentence.startswith("Lost the Dask worker tcp://127.0.0.1:")
 
 
+@pytest.mark.soak
 def test_a_bug_on_a_worker_is_raised_in_the_suite(cluster, tmp_path):
     executor = DaskNodes(cluster.address, fake(tmp_path), 1, print)
     (tmp_path / "bug").touch()
@@ -198,12 +200,14 @@ def test_a_bug_on_a_worker_is_raised_in_the_suite(cluster, tmp_path):
         run_series([SPEC], print, executor)
 
 
+@pytest.mark.soak
 def test_no_run_begins_after_the_budget(cluster, tmp_path):
     with closing(Series(cluster.address, tmp_path, 1, count=1, until=time.time())) as series:
         series.until(lambda: not len(series.executor))
     assert (len(series.chosen), series.began(), series.results) == (1, [], [])
 
 
+@pytest.mark.soak
 def test_a_suite_makes_simulated_and_real_runs(cluster, tmp_path):
     (tmp_path / "harness.toml").write_text(MIXED)
     arguments = "suite", "--scheduler", cluster.address, "--test-count", "2", "--json"
@@ -212,6 +216,7 @@ def test_a_suite_makes_simulated_and_real_runs(cluster, tmp_path):
     assert [sum(it["runs"].values()) for it in last_json(done)["combinations"]] == [2, 2]
 
 
+@pytest.mark.soak
 def test_ctrl_c_removes_the_nodes_before_the_suite_ends(cluster, tmp_path):
     (tmp_path / "harness.toml").write_text(ENDLESS)
 
@@ -229,6 +234,7 @@ def test_ctrl_c_removes_the_nodes_before_the_suite_ends(cluster, tmp_path):
     assert not histories()
 
 
+@pytest.mark.soak
 def test_the_runs_of_a_killed_worker_stop_and_are_repeated(cluster, tmp_path):
     with closing(Series(cluster.address, tmp_path, jobs=2, count=2)) as series:
         series.until(lambda: len(series.began()) == 2)
@@ -257,6 +263,7 @@ def test_the_runs_are_repeated_after_a_restart_of_the_scheduler(tmp_path):
         assert [run.interrupted for run in series.results] == [False]
 
 
+@pytest.mark.soak
 def test_without_a_worker_for_nodes_the_suite_names_the_resource(cluster, tmp_path, monkeypatch):
     monkeypatch.setattr(dask_nodes, "RESOURCE", "other")
     monkeypatch.setattr(dask_nodes, "PATIENCE_S", 0)
@@ -265,6 +272,7 @@ def test_without_a_worker_for_nodes_the_suite_names_the_resource(cluster, tmp_pa
         run_series([SPEC], print, executor)
 
 
+@pytest.mark.soak
 def test_a_host_stops_its_runs_if_the_suite_stays_silent(tmp_path, monkeypatch):
     need("netns")
     monkeypatch.setattr(dask_host, "PATIENCE_S", 0)

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field, replace
 from math import inf
+from typing import TYPE_CHECKING, cast
 
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.plan import RunSpec
@@ -34,6 +35,9 @@ from harness.series.executors.dask_relay import exchange
 from harness.series.executors.side_by_side import CLEAN_UP_S
 from harness.series.job import Job, without_run
 from harness.suite_results.campaign import RunSummary
+
+if TYPE_CHECKING:
+    from tornado.platform.asyncio import BaseAsyncIOLoop
 
 MOST_LOSSES = 3
 """A run is not repeated after this number of lost hosts, because it may be the cause."""
@@ -164,7 +168,8 @@ class DaskNodes:
 
         host.has_room = False
         host.is_closed = isinstance(order, Close)
-        host.report = asyncio.run_coroutine_threadsafe(ask(), client.loop.asyncio_loop)
+        loop = cast("BaseAsyncIOLoop", client.loop).asyncio_loop
+        host.report = asyncio.run_coroutine_threadsafe(ask(), loop)
 
     def _receive(self, host: _Host, answer: Future[bytes]) -> None:
         host.report = None
