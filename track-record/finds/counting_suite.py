@@ -10,7 +10,6 @@ workers of the suite import it again.
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 from collections.abc import Mapping
 from dataclasses import fields, replace
@@ -24,6 +23,7 @@ from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, Verdict
 from harness.runs.plan import config
 from harness.series.job import SuiteJob
+from harness.store.results import pack, unpack
 from harness.suite_results.campaign import RunSummary
 
 _FINDS = Path(os.environ["FINDS"])
@@ -51,7 +51,7 @@ def complete(job: SuiteJob, record: RunRecord, tried: RunSummary) -> RunSummary:
         return _complete(job, record, tried)
     # The end of the budget can kill this process during the copy.
     partial = _FINDS / "partial" / str(tried.spec.seed)
-    shutil.copytree(record.folder, partial, symlinks=True)
+    unpack(pack(record.folder), partial)
     partial.rename(_FINDS / "failed" / partial.name)
     passed = replace(
         tried,
