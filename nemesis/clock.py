@@ -55,6 +55,9 @@ whole reading until the timeout, and a slow reading is less precise. The long ti
 hosts, on which every node may need more time to answer.
 """
 RATES = (0.5, 0.7, 0.8, 1.25, 1.5, 2.0)
+OFFSETS_MS = 500, 60_000
+"""A walk keeps within the offsets that this nemesis draws."""
+PERIODS_MS = 40, 250
 
 
 @dataclass(kw_only=True)
@@ -422,5 +425,5 @@ class Clock(Family):
                 wanted["monotonic_rate"] = rng.choice(RATES)
             case _:
                 wanted["strobe_ms"] = round(10 ** rng.uniform(2.6, 3.7))
-                wanted["period_ms"] = rng.randint(40, 250)
+                wanted["period_ms"] = rng.randint(*PERIODS_MS)
         return wanted

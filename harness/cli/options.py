@@ -76,6 +76,8 @@ GROUPS = {
         "failover",
         "copies",
         "after_disk_error",
+        "needs_synchronized_clocks",
+        "survives_lost_volume",
         *("keep_going", "recovery_timeout_s", "max_outage_s"),
         *("min_operations", "min_ok_during", "min_ok_after"),
     ),

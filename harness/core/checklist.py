@@ -28,9 +28,12 @@ DISK_ERROR, MEMBERS, TRANSFER = "disk-error", "members-change", "leader-transfer
 CIRCLE, LAGGARD, STORM = "circle-of-majorities", "two-majorities-missed", "storm"
 ABSENT_REMOVED, LEADER_REMOVED = "absent-node-removed", "leader-removed"
 TWO_CHANGES, DISK_WAIT = "two-changes-overlap", "disk-wait"
+SKEW, LOST_VOLUME = "clock-skew", "lost-volume"
 
 NO_FILES = "power-losses-on-unused-folders"
 """Counts the power losses that were only kills, because the data folders were unused."""
+UNSKEWED = "walks-with-unskewed-clocks"
+"""Counts the walks in which a server could not be traced, or read no clock."""
 COUNTED_WRITES, SHORT_WRITES = "counted-writes", "writes-without-majority"
 SURVIVED_SHORT = "power-losses-at-short-writes"
 """Counts the runs that lost nothing in a power loss at a write with too few copies."""
@@ -106,6 +109,13 @@ ROWS: Mapping[str, Row] = {
         least_nodes=5,
     ),
     STORM: Row("Independent faults overlapped under load", "storms.storm", weight=8),
+    SKEW: Row(
+        "A clock jumped or ran fast while the leader was cut off",
+        "clocks.skew",
+        weight=4,
+        usual=3,
+        needs=("clock",),
+    ),
     SNAPSHOT: Row("A follower caught up by a snapshot, as a log tells", usual=4),
     CUT_CATCH_UP: Row(
         "A catch-up was cut after some of its messages",
@@ -195,6 +205,12 @@ ROWS: Mapping[str, Row] = {
         usual=3,
         needs=("wait",),
     ),
+    LOST_VOLUME: Row(
+        "A member lost its volume, and served again",
+        "returns.lose_volume",
+        weight=4,
+        needs=("empty",),
+    ),
     MEMBERS: Row("The members changed", "operators.change", weight=4, usual=3, needs=(_CHANGE,)),
     ABSENT_REMOVED: Row(
         "A node was removed while it was away, and returned with its old data",
@@ -236,7 +252,12 @@ def allowed_rows(means: Collection[str], nodes: int) -> list[str]:
 def needed_rows(allowed: Sequence[str]) -> list[str]:
     """Those without which a suite cannot pass. Kills count only if no power loss is possible."""
     crash = ALL_LOSE_POWER if ALL_LOSE_POWER in allowed else ALL_KILLED
-    return [name for name in allowed if name in (FAILOVER, crash, RETURN)]
+    return [name for name in allowed if name in (FAILOVER, crash, RETURN, SKEW)]
+
+
+def cannot_skew(counts: Mapping[str, int]) -> bool:
+    """Whether walks have tried to skew the servers' clocks, but always in vain."""
+    return bool(counts.get(UNSKEWED)) and not counts.get(SKEW)
 
 
 def promised_rows(allowed: Sequence[str], promises: Promises) -> list[str]:
@@ -244,6 +265,7 @@ def promised_rows(allowed: Sequence[str], promises: Promises) -> list[str]:
     unpromised = {
         FAILOVER: not promises.owes_failover,
         RETURN: promises.failover == OFF,
+        SKEW: promises.failover == OFF,
         ALL_LOSE_POWER: not promises.copies,
     }
     return [name for name in allowed if not unpromised.get(name)]

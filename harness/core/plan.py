@@ -139,8 +139,7 @@ class RunSpec:
         "",
         "--rejoin",
         "The command that restarts a removed member after its disk is wiped. {command} stands for "
-        "the node's usual command. If the client has no add_member, this option lets --nemesis "
-        "walk wipe nodes that are still members.",
+        "the node's usual command.",
     )
     actions: tuple[str, ...] = _field(
         (),
@@ -443,6 +442,18 @@ class RunSpec:
         "What a server does that keeps running after a disk error. With 'auto', the verdict asks "
         "if it needed a restart.",
         choices=(AUTO, SERVES, NEEDS_RESTART),
+    )
+    needs_synchronized_clocks: bool = _field(
+        False,
+        "--needs-synchronized-clocks",
+        "State that the system is correct only while the clocks of its nodes agree. Then no fault "
+        "skews a clock.",
+    )
+    survives_lost_volume: bool = _field(
+        False,
+        "--survives-lost-volume",
+        "State that one member at a time may restart with an empty disk, also while it is cut "
+        "off. Walks then test this. The node starts with --rejoin, if that is given.",
     )
     keep_going: bool = _field(False, "--keep-going", "Continue after a violation is found.")
     seed: int = _field(

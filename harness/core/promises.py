@@ -24,6 +24,7 @@ class Promises:
         is_failover_implied: whether only ``--promise`` says that there is a failover.
         copies: whether a write must be synced on a majority before its acknowledgement.
         after_disk_error: with ``auto``, the node must serve, but the harness asks before it blames.
+        survives_lost_volume: whether a member may restart with an empty disk.
         failover_s: ``--recovery-timeout`` as it was planned. A slow start prolongs recoveries, but
             not failovers, because the same long time-out may cause both.
     """
@@ -33,6 +34,7 @@ class Promises:
     copies: bool = True
     after_disk_error: str = SERVES
     failover_s: float = 0.0
+    survives_lost_volume: bool = False
 
     @property
     def owes_failover(self) -> bool:

@@ -32,7 +32,7 @@ from harness.core.findings import ViolationKind
 from harness.core.nemeses.names import FaultName
 from harness.core.nemeses.values import FaultValue
 from harness.core.operations import Call, Completion, Function, Operation
-from harness.core.promises import AUTO
+from harness.core.promises import AUTO, Promises
 from harness.core.protocols import Containers, Target
 from harness.core.results.outline import Launch
 from harness.core.results.settings import Settings
@@ -159,6 +159,9 @@ class NemesisTraits(_Traits):
 
     def fit_variants(self, target: Target) -> None:
         """Lets later plans choose only among the variants that suit a target."""
+
+    def fit_promises(self, promises: Promises) -> None:
+        """Lets later plans use the faults that a system survives only if it promises so."""
 
     def fit_parts(self, refusal: Callable[[str], str | None]) -> None:
         """Lets later plans use only the parts that work. ``refusal`` takes a fault's name."""

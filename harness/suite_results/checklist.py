@@ -41,10 +41,15 @@ class Checklist:
     needed_budget_s: float = 0.0
 
     @property
+    def needed(self) -> list[str]:
+        """The rows without which the suite cannot pass."""
+        impossible = rows.SKEW if rows.cannot_skew(self.counts) else ""
+        return [row for row in rows.needed_rows(self.allowed) if row != impossible]
+
+    @property
     def lacking(self) -> list[str]:
         """The needed rows that no run has reached."""
-        needed = rows.needed_rows(self.allowed)
-        return [row for row in needed if not self.counts.get(row)]
+        return [row for row in self.needed if not self.counts.get(row)]
 
     @property
     def lacks_files(self) -> bool:

@@ -45,6 +45,8 @@ because many servers keep old entries only in memory.
 If a healed cluster does not serve, the check ``liveness`` waits only a third of
 ``--recovery-timeout`` more, or 10 s if that is longer.
 
+A suite's first walks begin with wrong clocks, and with lost volumes if the system survives them.
+
 A server that does not start for an accepted reason is repaired, and the walk continues
 (:mod:`harness.engine.liveness.repairs`). If a walk of a suite fails in another way after a power
 loss or a disk error, the next one is milder, so that this failure hides no other. Later walks cut
@@ -68,19 +70,29 @@ from random import Random
 from typing import cast
 
 from harness.core.faults import FaultSpec, FaultStep
-from harness.core.operators import ADD, operator_of
-from harness.core.protocols import Target, Variant
+from harness.core.promises import Promises
+from harness.core.protocols import Variant
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.planner import Draft, Family, Window, windows
 from harness.nemesis.walk.fault import WalkFault
-from harness.nemesis.walk.ways import CHANGES, EMPTY, ENDS, HOLD, NEED_DISKS, PORT, POWER, WAYS
+from harness.nemesis.walk.ways import (
+    CHANGES,
+    CLOCK,
+    EMPTY,
+    ENDS,
+    HOLD,
+    NEED_DISKS,
+    PORT,
+    POWER,
+    WAYS,
+)
 
 LEFT_OUT: Mapping[str, Collection[str]] = {
     "power": (),
     "disks": (POWER,),
     "servers": NEED_DISKS,
-    "network": (*ENDS, *CHANGES, EMPTY, *NEED_DISKS, PORT),
+    "network": (*ENDS, *CHANGES, EMPTY, *NEED_DISKS, PORT, CLOCK),
 }
 """The ways that each variant leaves out.
 
@@ -115,10 +127,8 @@ class Walk(Family):
     _ways: tuple[str, ...] = tuple(way for way in WAYS if way != EMPTY)
     _may_empty = False
 
-    def fit_variants(self, target: Target) -> None:
-        """If no member can be added, --rejoin can only mean that a member may lose its disk."""
-        operator = operator_of(target)
-        self._may_empty = bool(operator and operator.rejoins_empty and operator.lacks(ADD))
+    def fit_promises(self, promises: Promises) -> None:
+        self._may_empty = promises.survives_lost_volume
 
     def fit_parts(self, refusal: Callable[[str], str | None]) -> None:
         # A runtime holds messages by the same means as for the fault delayed-packets.

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import cast
 
 from harness.core.cluster import Supervised, WipesData
 from harness.core.faults import Effect, Proof
 from harness.core.operators import ChangesCommand, operator_of
 from harness.core.protocols import FaultContext, Resolved, harness_files
-from harness.core.traits import Operator
 from harness.nemesis.faults import having, let_go, on_all, required, state_of
 from harness.nemesis.selectors import DOWN, PAUSED
 from harness.nemesis.servers import crash
@@ -46,10 +44,9 @@ class Absence:
             await crash(context, node, power=self.way == POWER)
         if self.way == EMPTY:
             why = "these nodes cannot return with an empty disk"
-            command = cast(Operator, operator_of(context.target)).rejoining(
-                context.cluster.place(node)
-            )
-            await required(processes, ChangesCommand, why).set_command(node, command)
+            if (operator := operator_of(context.target)) and operator.rejoins_empty:
+                command = operator.rejoining(context.cluster.place(node))
+                await required(processes, ChangesCommand, why).set_command(node, command)
             await required(processes, WipesData, why).wipe(node, harness_files(context.target))
 
     async def prove(self, context: FaultContext) -> Proof:

@@ -46,6 +46,7 @@ def owes_write(walker: Walker, nodes: Sequence[str]) -> bool:
     changing = changed_nodes(walker.context)
     voters = [node for node in nodes if node not in changing]
     is_harmed = not {*nodes}.isdisjoint((*walker.stopped, *walker.waiting, walker.emptied))
+    is_harmed |= bool(walker.skewed)  # A timer may wait for a wrong clock.
     if is_harmed or 2 * len(voters) <= len(walker.order) or not walker.parts.recovery_s:
         return False
     return WRITE in walker.owed or walker.promises.failover == MAJORITY

@@ -39,7 +39,7 @@ from harness.nemesis.walk.steps import (
 )
 from harness.nemesis.walk.voters import judge_voters, require_members
 from harness.nemesis.walk.walker import STORM, Walker
-from harness.nemesis.walk.ways import CHANGES, EMPTY, NEED_DISKS, PORT, STALL, WAYS
+from harness.nemesis.walk.ways import CHANGES, CLOCK, EMPTY, NEED_DISKS, PORT, STALL, WAYS
 
 FEWEST_STEPS = 3
 """A walk that chooses its steps proves too little unless majorities have served this often."""
@@ -218,8 +218,9 @@ class WalkFault:
         return Proof(not doubt, doubt or words, figures)
 
     def _doubt(self, walker: Walker) -> str:
-        # A port may rightly be idle, such as that of elections.
-        judged = (means for means in walker.failures if means.split()[0] not in (PORT, STORM))
+        # A port may rightly be idle, such as that of elections. A server may forbid tracing.
+        excused = PORT, STORM, CLOCK
+        judged = (means for means in walker.failures if means.split()[0] not in excused)
         reasons = [reason for means in judged for reason in walker.failures[means]]
         tries, failed = walker.tries.total(), len(reasons)
         if failed > max(REFUSALS, MOST_FAILED * tries) or failed == tries > 0:

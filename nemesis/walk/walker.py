@@ -12,7 +12,7 @@ from typing import NamedTuple, cast
 
 from harness.core import checklist as rows
 from harness.core import points, walks, wording
-from harness.core.cluster import SeesConnections
+from harness.core.cluster import ClockSkew, SeesConnections
 from harness.core.faults import FaultRecord
 from harness.core.nemeses.names import parse_fault
 from harness.core.operators import ADD, operator_of
@@ -56,6 +56,19 @@ class Part(NamedTuple):
     means: str
 
 
+class Skewed(NamedTuple):
+    """A wrong clock."""
+
+    part: Part
+    skew: ClockSkew
+    began_ns: int
+
+    def most_ahead_ns(self, now_ns: int) -> float:
+        """The most by which the clock can have been ahead."""
+        skew = self.skew
+        return skew.offset_ns + skew.strobe_ns + (skew.rate - 1) * (now_ns - self.began_ns)
+
+
 def listed(nodes: Iterable[str]) -> str:
     """Names for a sentence, in order: ``n1, n2 and n3``."""
     return wording.listed(sorted(nodes))
@@ -73,6 +86,7 @@ class Walker:
         is_serving: whether the majority has served, and is still connected.
         stopped: the nodes that are paused or down.
         harmed: the nodes with a waiting file operation, or with a disk error since their start.
+        skewed: the nodes with a wrong clock.
         emptied: the node that has lost its disk, if no write has needed it since.
         removal: the change that has removed a member, until this is added again.
         spared: the nodes without which a healed cluster has served.
@@ -107,6 +121,7 @@ class Walker:
         self.is_healed = self.is_serving = True
         self.stopped: dict[str, Part] = {}
         self.harmed: dict[str, Part] = {}
+        self.skewed: dict[str, Skewed] = {}
         self.removal: tuple[MembersFault, Part] | None = None
         self.spared: set[str] = set()
         self.waits_s: list[float] = []
@@ -496,6 +511,25 @@ class Walker:
             await self.wake(self.order)
         await self.gates.order(dict.fromkeys(self.gates.links, OPEN))
 
+    async def _set_clocks_right(self) -> float:
+        """Returns how many seconds a timer may be late, because its clock has jumped back.
+
+        A node that is cut off is first read with its wrong clock, before it hears of the others.
+        """
+        if running := [node for node in self.skewed if node not in self.stopped]:
+            await asyncio.sleep(MOMENT_S)  # The read must not be concurrent with the last write.
+            await self.conditions.read_latest(running)
+        late_s = 0.0
+        for node in [*self.skewed]:
+            skewed = self.skewed.pop(node)
+            late_s = max(late_s, skewed.most_ahead_ns(self.now()) / SECOND)
+            if (await self.undo(skewed.part)).proven:
+                self.evidence.note(rows.SKEW)
+            else:
+                self.tally.reached[rows.UNSKEWED] = 1
+            self.say(f"The clock of {node} was set right.")
+        return late_s
+
     async def heal(self) -> None:
         """Undoes all faults, waits until the nodes serve, and reads what each may have lost."""
         if self.is_healed:
@@ -504,7 +538,10 @@ class Walker:
             await self.wake([failing])
             await self.stop([failing], KILL)
         self.evidence.note_heal()
+        late_s = await self._set_clocks_right()
         await self.reconnect()
+        if late_s:
+            await asyncio.sleep(late_s)
         if self.removal:
             (fault, part), self.removal = self.removal, None
             was = "was" if await self.add_again(part) else "could not be"

@@ -15,6 +15,7 @@ PAUSE, STOP, KILL, POWER = "pause", "stop", "kill", "power"
 REMOVE, REPLACE, EMPTY = "remove", "replace", "empty"
 TRANSFER, COMPACT, ACTION = "transfer", "compact", "action"
 STALL, WAIT = "stall", "wait"
+CLOCK = "clock"
 
 ENDS = (STOP, KILL, POWER)
 CHANGES = (REMOVE, REPLACE)
@@ -62,6 +63,7 @@ WAYS: Mapping[str, Way] = {
     ),
     EMPTY: Way("kill", "membership", "lost its disk"),
     POWER: Way("power", "power", "lost its power", "a power loss"),
+    CLOCK: Way("clock", "clock"),
     STALL: Way("crash:kill", "disk"),
     WAIT: Way("disk:slow", "disk", noun="a waiting file operation"),
     "io-error": Way("disk:io-error", "disk", "had an input/output error", "an input/output error"),

@@ -42,7 +42,7 @@ def lines(suite: Suite) -> list[Line]:
     """The rows that were allowed or reached, the needed ones first. Then the servers' own."""
     checklist = suite.checklist
     counts = Counter(checklist.counts)
-    needed = rows.needed_rows(checklist.allowed)
+    needed = checklist.needed
     ours = [
         Line(
             name,

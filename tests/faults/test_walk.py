@@ -39,6 +39,7 @@ from harness.runtime.netns import NetnsRuntime
 from harness.suite_results.checklist import counts_of
 from harness.target.options import PEER_PORT
 from tests.cli.commands import need
+from tests.programs import founding_sets
 from tests.programs.example_store import SERVER, STORE
 from tests.support.marks import in_soak
 from tests.support.walks import hop, planned, walked
@@ -209,15 +210,39 @@ def test_a_wipe_leaves_an_empty_data_folder_also_without_our_disks(tmp_path):
 
 
 @pytest.mark.soak
-def test_rejoin_without_add_member_lets_a_member_lose_its_disk(tmp_path):
+def test_a_member_with_an_empty_disk_starts_with_the_command_to_rejoin(tmp_path):
     need("netns")
-    steps = [EmptyDisk(nodes=(1,))]
-    plan = planned(server=SERVER, client=str(STORE / "client.py"), runtime="netns")
-    assert "empty" not in plan.schedule[0].fault.params["ways"]
     system = {"server": SERVER, "client": str(STORE / "client.py"), "rejoin": "{command}"}
-    record = walked(tmp_path, steps, runtime="netns", **system)
+    plan = planned(runtime="netns", **system)
+    assert "empty" not in plan.schedule[0].fault.params["ways"]
+    steps = [EmptyDisk(nodes=(1,))]
+    record = walked(tmp_path, steps, runtime="netns", survives_lost_volume=True, **system)
     assert "empty" in record.plan.schedule[0].fault.params["ways"]
     assert any(fault.spans(Effect.DISK_EMPTIED) and fault.proven for fault in record.faults)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("defect", "code"), [("none", ExitCode.VALID), ("founds", ExitCode.VIOLATION)]
+)
+def test_an_empty_node_must_not_found_a_second_cluster(tmp_path, defect, code):
+    need("netns")
+    file = founding_sets.__file__
+    record = walked(
+        tmp_path,
+        server=f"{sys.executable} {file} {{data}} {defect} {{nodes:{{address}}}}",
+        client=f"{file}:Client",
+        workload="set",
+        rate=20,
+        runtime="netns",
+        nemesis="walk:servers",
+        survives_lost_volume=True,
+    )
+    assert record.ending.exit_code is code, record.ending.sentence
+    took = [scene for scene in story_of(record.faults) if "It took a write while" in scene.words]
+    assert bool(took) == (defect == "founds")
+    if defect == "none":
+        assert tallies_of(record.faults)[0].reached["lost-volume"] == 3
 
 
 @pytest.mark.soak

@@ -221,7 +221,7 @@ def test_another_node_or_a_cluster_that_is_not_healed_may_refuse_until_the_end(
 
 @pytest.mark.soak
 def test_a_walk_first_tries_the_methods_that_its_suite_has_not_tried(tmp_path):
-    run = prepare_again(walks.planned(rate=30))
+    run = prepare_again(walks.planned(rate=30, needs_synchronized_clocks=True))
     first = run_quietly(run, tmp_path)
     visits = counts_of(first, None, overwrites=False)
     second = run_quietly(replace(run, visits=visits), tmp_path)

@@ -130,7 +130,7 @@ def test_a_late_confirmation_reaches_a_leader_with_a_write_that_it_cannot_pass_o
 def test_each_drawn_event_overlaps_a_wait_and_repeats_exactly(tmp_path, monkeypatch, event):
     monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.DISK_WAIT)
     monkeypatch.setattr(chances, "OVERLAPS", (("writes", event),))
-    record = walked(tmp_path, time_limit=9)
+    record = walked(tmp_path, time_limit=13, needs_synchronized_clocks=True)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert tallies_of(record.faults)[0].reached[rows.DISK_WAIT]
     wait = disk_faults(record)[0]

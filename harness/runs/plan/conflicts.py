@@ -46,8 +46,9 @@ ONE_OF = (
     (("client", "sql", "maelstrom", "bugs"), "mean different systems"),
     (("hosts", "kubernetes", "upgrade"), "do not work together"),
     *(
-        ((it, "rejoin"), "conflict, because the harness never deletes the data of these nodes")
+        ((it, wipes), "conflict, because the harness never deletes the data of these nodes")
         for it in ("hosts", "kubernetes", "containers")
+        for wipes in ("rejoin", "survives_lost_volume")
     ),
 )
 """Groups of options that exclude each other, each with the reason."""

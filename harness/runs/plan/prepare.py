@@ -249,6 +249,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
     workload, nemeses = make_workload(spec, system.target), make_nemeses(spec.nemeses)
     for nemesis in nemeses.values():
         NemesisTraits.of(nemesis).fit_variants(system.target)
+        NemesisTraits.of(nemesis).fit_promises(promises_of(system, spec))
         NemesisTraits.of(nemesis).fit_parts(system.refusal)
     processes = process_count(spec, system, workload)
     plan = stored or _plan(system, spec, workload, nemeses)

@@ -24,6 +24,7 @@ def promises_of(system: System, spec: RunSpec) -> Promises:
         copies=is_strong if copies == AUTO else copies == ON,
         after_disk_error=_stated(spec.after_disk_error, target.after_disk_error),
         failover_s=spec.recovery_timeout_s,
+        survives_lost_volume=spec.survives_lost_volume,
     )
 
 

@@ -432,6 +432,8 @@ class System(Hosting):
         if unfit := unfit or NemesisTraits.of(nemesis).unfit_variant(self.target, variant):
             return f"target {self.target.name}: {unfit}"
         capability = capability_of(nemesis, variant)
+        if capability == "clock" and self.spec.needs_synchronized_clocks:
+            return "--needs-synchronized-clocks states that the system does not survive it"
         if capability == "clock" and not (self.simulated or isinstance(self.target, HasClockFile)):
             capability = PROCESS_CLOCKS
         if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):

@@ -20,7 +20,7 @@ from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.nemeses.names import BUILT_IN, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.verdict import ExitCode
-from harness.nemesis.walk.ways import NEED_DISKS, questions_of
+from harness.nemesis.walk.ways import EMPTY, NEED_DISKS, questions_of
 from harness.privacy.public import public, redactor_for
 from harness.reports.words import budget_words
 from harness.runs.deadline import AFTER_LOAD_S
@@ -124,7 +124,7 @@ class Explorer:
         run = prepare(replace(self._load(scenario), nemeses=(faults,)))
         ways = {*cast(tuple[str, ...], run.plan.schedule[0].fault.params["ways"])}
         if any(service.trusted for service in self._space.services):
-            ways.difference_update(NEED_DISKS)
+            ways.difference_update(NEED_DISKS, [EMPTY])
         allowed = allowed_rows(ways | questions_of(run.target), max(self._space.sizes))
         return promised_rows(allowed, run.plan.promises)
 

@@ -3,7 +3,7 @@
 The table in :mod:`harness.core.checklist` names the episode of each row, and its weight.
 
 - ``agenda``: chooses the row.
-- ``hops``, ``returns``, ``operators``, ``disks``, ``storms``: the episodes.
+- ``hops``, ``returns``, ``operators``, ``disks``, ``storms``, ``clocks``: the episodes.
 - ``triples``: draws three hops in a row, with their ``ingredients``.
 - ``dealer``: makes all random choices, from the table of ``chances``.
 """
@@ -23,6 +23,7 @@ from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.demands import PATIENCE
 from harness.nemesis.walk.episodes.agenda import EPISODE_FAILOVERS, Agenda
+from harness.nemesis.walk.episodes.clocks import Clocks
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.episodes.disks import Disks
 from harness.nemesis.walk.episodes.hops import Hops
@@ -40,12 +41,15 @@ SMALLEST = 3
 _OF_OPENINGS = "openings", "ms of openings", "ms of failovers"
 _ON_THE_WAY = rows.RETURN, rows.HOP
 """Other episodes reach these rows too."""
+_FIRST = rows.SKEW, rows.LOST_VOLUME
+"""A walk begins with these rows, until the suite has reached them."""
 _MISS_WRITES = (
     rows.RETURN,
     rows.CUT_CATCH_UP,
     rows.IN_CATCH_UP,
     rows.AFTER_REQUEST,
     rows.ABSENT_REMOVED,
+    rows.LOST_VOLUME,
 )
 
 
@@ -60,6 +64,7 @@ class Episodes:
         self.returns = Returns(dealer, dealer.walker)
         self.disks = Disks(dealer, dealer.walker, self.returns, self.operators)
         self.storms = Storms(dealer)
+        self.clocks = Clocks(dealer)
 
     def steps(self) -> Iterator[Step]:
         """Even after its time, a walk tries what a suite needs, one catch-up and some hops."""
@@ -71,6 +76,7 @@ class Episodes:
         if has_closing:
             dealer.until_ns -= min(opening_ns, round(CLOSING_SHARE * length_ns))
         agenda = self._agenda()
+        yield from self._first_rows(agenda)
         yield from self.operators.first_tries()
         yield from self._heal()
         yield from self._circle()
@@ -81,7 +87,7 @@ class Episodes:
         possible = self._possible()
         for row in *rows.needed_rows(possible), rows.IN_CATCH_UP, rows.HOP:
             is_done = row in agenda.tried or (row in _ON_THE_WAY and row in walker.tally.reached)
-            if row in possible and rows.ROWS[row].episode and not is_done:
+            if row in possible and rows.ROWS[row].episode and not (is_done or row in _FIRST):
                 yield from self._episode(agenda, row)
         if has_closing:
             yield from self._without_each()
@@ -104,6 +110,15 @@ class Episodes:
             learnt.add(took, tally.opening_ns // MILLISECOND)
             learnt.add(failover, tally.failover_ns // MILLISECOND)
         return tally.opening_ns
+
+    def _first_rows(self, agenda: Agenda) -> Iterator[Step]:
+        """A row may end each walk with a violation, so only few walks begin with it."""
+        learnt = self.walker.learnt
+        for row in _FIRST:
+            tries = f"beginnings with {row}"
+            if row in self._possible() and not learnt.earlier.get(row) and learnt[tries] < REFUSALS:
+                learnt.add(tries)
+                yield from self._episode(agenda, row)
 
     def _agenda(self) -> Agenda:
         dealer, walker = self.dealer, self.walker
@@ -142,9 +157,9 @@ class Episodes:
         possible = rows.allowed_rows(means, len(walker.order))
         if ways.KILL in means:  # Without points, the node crashes at the end of its catch-up.
             possible.append(rows.IN_CATCH_UP)
-        if ways.EMPTY in means:
-            possible.append(rows.MEMBERS)
         left_out = [*filter(dealer.has_failed_in, (rows.ALL_LOSE_POWER, rows.TWO_CRASHES))]
+        if rows.cannot_skew(walker.learnt.earlier):
+            left_out.append(rows.SKEW)
         if not walker.spared:  # No node can miss a write.
             left_out += _MISS_WRITES
         return [row for row in possible if row not in left_out]

@@ -124,6 +124,12 @@ FIRST_POINTS = 0, 1, 2, 3
 CRASH_IN_WAIT = Chance(RARELY)
 NEW_LEADER_ROUNDS = 1, 1, 1, 2, 4
 
+# -- clocks ------------------------------------------------------------------------------------
+
+AHEAD, BEHIND = (0.3, 1.0), (8.0, 30.0)
+"""Offsets in failovers. The heal waits as long as a clock was ahead. A clock that is behind must
+prolong a lease until the next leader has served."""
+
 # -- members and storms ------------------------------------------------------------------------
 
 CHANGE_ROUNDS = 0, 1, 2, 3, 4, 6, 8

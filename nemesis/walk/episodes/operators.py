@@ -14,7 +14,6 @@ from harness.nemesis.walk.steps import (
     Act,
     Add,
     Compact,
-    EmptyDisk,
     Ending,
     FailedTransfer,
     Flood,
@@ -65,18 +64,13 @@ class Operators:
         yield Transfer(nodes=follower)
 
     def change(self) -> Iterator[Step]:
-        """Replaces a member or its disk. Hops interrupt the removal or the addition.
+        """Replaces a member. Hops interrupt the removal or the addition.
 
         An addition has many moments at which it can lose its leader, so it may be repeated.
         """
         dealer, walker = self.dealer, self.dealer.walker
-        node, way = (
-            dealer.at(dealer.node(chances.AT_LEADER)),
-            dealer.way([*ways.CHANGES, ways.EMPTY]),
-        )
-        if way == ways.EMPTY:
-            yield EmptyDisk(nodes=node)
-            return
+        node = dealer.at(dealer.node(chances.AT_LEADER))
+        way = dealer.way(ways.CHANGES)
         yield Remove(nodes=node, way=way, hops=self._perhaps_interrupted())
         if walker.removal and dealer.draws(chances.COIN):
             yield from self.next_leader(dealer.rng.choice(walker.majority))

@@ -19,6 +19,7 @@ from harness.nemesis.walk.steps import (
     CrashInStart,
     CrashInWrites,
     CutCatchUp,
+    EmptyDisk,
     Flood,
     Heal,
     Miss,
@@ -32,6 +33,8 @@ from harness.nemesis.walk.walker import Walker
 
 LAST_WRITES = 6
 """The number of writes that are under way when all nodes stop."""
+ALONE_MS = 5000
+"""The least time for which an empty node stays cut off. It may first search for its peers."""
 MOST_UNREAD = 4
 """A follower that answers no reads must lead after this number of situations."""
 
@@ -116,6 +119,23 @@ class Returns:
         node = dealer.at(dealer.rng.choice(followers))
         yield Compact(nodes=node) if dealer.usable([ways.COMPACT]) else Flood()
         yield Stop(nodes=node, way=dealer.crash_way())
+
+    def lose_volume(self) -> Iterator[Step]:
+        """A first try takes each node in turn, because only one may found a cluster.
+
+        A node may take a refused connection for a missing peer, and a silent one for a slow peer.
+        """
+        dealer, walker = self.dealer, self.walker
+        spare = sorted({*walker.order} - {*walker.tally.needed})
+        for node in spare if dealer.is_first_try else dealer.rng.sample(spare, len(spare))[:1]:
+            if walker.emptied:
+                return
+            if walker.usual_way and dealer.draws(chances.FAR_BEHIND):
+                hop = dealer.hop(walker.others(node))
+                yield hop.but(way=dealer.way([ways.RESET]) or hop.way)
+            yield EmptyDisk(nodes=dealer.at(node), alone_ms=max(ALONE_MS, dealer.hop_limit_ms))
+            yield dealer.hop(self.majorities_for(node)[0]).but(limit_ms=0)
+            yield Heal()
 
     def _stop_all(self, way: str) -> Step:
         return Stop(nodes=self.walker.places_of(self.walker.order), way=way, writes=LAST_WRITES)

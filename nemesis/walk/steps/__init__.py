@@ -9,6 +9,7 @@ import msgspec
 from harness.core.values import Value, freeze, thaw
 from harness.nemesis.walk.steps.base import Step
 from harness.nemesis.walk.steps.bridge import Bridge
+from harness.nemesis.walk.steps.clocks import Skew
 from harness.nemesis.walk.steps.crashes import CrashInAction, CrashInWrites
 from harness.nemesis.walk.steps.disturbance import Disturbance
 from harness.nemesis.walk.steps.failed_transfer import FailedTransfer
@@ -42,6 +43,7 @@ __all__ = [
     "Release",
     "Remove",
     "Return",
+    "Skew",
     "Step",
     "Stop",
     "Transfer",
@@ -73,6 +75,7 @@ _Stored = (
     | CrashInStart
     | CrashInWrites
     | Disturbance
+    | Skew
 )
 
 

@@ -193,7 +193,7 @@ class _Hopping:
         self._others = [node for node in walker.order if node not in self._nodes]
         self._ending = hop.ending if walker.gates.exist else None
         self._last_majority = walker.majority
-        is_no_test = hop.port or walker.harmed or changed_nodes(walker.context)
+        is_no_test = hop.port or walker.harmed or walker.skewed or changed_nodes(walker.context)
         self._tests = [] if is_no_test else walker.abilities.tests_in(self._nodes)
         self._had_last_write = {*self._nodes} & {*walker.abilities.last_writers}
         names = dict(enumerate(walker.order))

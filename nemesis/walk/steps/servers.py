@@ -7,9 +7,10 @@ from collections.abc import Iterator, Sequence
 from typing import Self
 
 from harness.core import checklist as rows
+from harness.core.units import MILLISECOND
 from harness.core.util.tasks import cancel_all
 from harness.nemesis.walk.conditions import MOMENT_S
-from harness.nemesis.walk.steps.base import NodeStep, Step
+from harness.nemesis.walk.steps.base import NodeStep, Place, Step
 from harness.nemesis.walk.walker import NO_WRITE, Walker
 from harness.nemesis.walk.ways import EMPTY, KILL, POWER, STOP, WAYS
 
@@ -76,17 +77,38 @@ class Stop(Step, frozen=True, kw_only=True, tag="stop"):
 
 
 class EmptyDisk(NodeStep, frozen=True, kw_only=True, tag="empty disk"):
-    """Restarts a member with an empty disk, while all others are healthy."""
+    """Restarts a member with an empty disk, while all others are healthy.
+
+    If they have served without it, it stays cut off for ``alone_ms``, and gets reads and writes.
+    """
 
     way: str = EMPTY
+    alone_ms: Place = 0
 
     def is_possible(self, walker: Walker) -> bool:
-        return walker.is_healed and not walker.emptied
+        node = self.node(walker)
+        is_spare = walker.is_serving and walker.is_only_absent(node) and node not in walker.stopped
+        is_harmed = walker.emptied or walker.harmed
+        return (walker.is_healed or is_spare) and not is_harmed
 
     async def take(self, walker: Walker) -> None:
-        walker.emptied = self.node(walker)
-        await walker.stop([walker.emptied], EMPTY)
+        node = self.node(walker)
+        is_cut_off = node not in walker.majority
+        await walker.stop([node], EMPTY)
+        if node in walker.stopped:
+            walker.emptied = node
+            walker.evidence.note(rows.LOST_VOLUME, node)
+            if is_cut_off:
+                await self._call_alone(walker, node)
         await walker.heal()
+
+    async def _call_alone(self, walker: Walker, node: str) -> None:
+        """The checks judge the answers."""
+        await walker.wake([node])
+        until_ns = walker.now() + self.alone_ms * MILLISECOND
+        has_written = await walker.conditions.await_write([node], node, until_ns)
+        await walker.conditions.read_copies([node], 0)
+        walker.say(f"It took {'a' if has_written else 'no'} write while it was cut off.")
 
     def subject(self, order: Sequence[str]) -> str:
         return f"a return of {self.names(order)} with an empty disk"

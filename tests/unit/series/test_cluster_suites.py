@@ -14,6 +14,7 @@ from harness.core.checklist import (
     HOP,
     LEARNT,
     RETURN,
+    SKEW,
 )
 from harness.core.points import CRASH_POINT
 from harness.core.results import causes
@@ -79,7 +80,7 @@ def test_the_main_scenarios_come_first_and_all_runs_end_in_time(explorer, budget
 
 
 def test_the_main_scenarios_precede_the_third_walk_even_if_walks_reach_few_rows(explorer):
-    few = {"reached": {FAILOVER: 1, ALL_LOSE_POWER: 1, RETURN: 1}}
+    few = {"reached": {FAILOVER: 1, ALL_LOSE_POWER: 1, RETURN: 1, SKEW: 1}}
     specs = specs_of(explorer(), 12, lambda _: few)
     third = [place for place, spec in enumerate(specs) if spec.nemeses == ("walk",)][2]
     assert kinds_of(specs[:third]) == MAIN

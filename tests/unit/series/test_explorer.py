@@ -348,7 +348,7 @@ def without(row, **more):
     return lambda spec: {name: n for name, n in usual_rows(spec).items() if name != row} | more
 
 
-@pytest.mark.parametrize("row", [rows.FAILOVER, rows.ALL_LOSE_POWER, rows.RETURN])
+@pytest.mark.parametrize("row", [rows.FAILOVER, rows.ALL_LOSE_POWER, rows.RETURN, rows.SKEW])
 def test_a_suite_passes_only_with_each_needed_row_and_keeps_the_others(suite, row):
     code, _, text = suite(lambda _: 0, "--json", budget_s=50, reaches=without(row))
     data = json.loads(text.splitlines()[-1])["checklist"]
@@ -365,6 +365,7 @@ def test_a_suite_passes_only_with_each_needed_row_and_keeps_the_others(suite, ro
         (rows.FAILOVER, "--failover=off"),
         (rows.FAILOVER, "--promise=eventual"),
         (rows.RETURN, "--failover=off"),
+        (rows.SKEW, "--needs-synchronized-clocks"),
         (rows.ALL_LOSE_POWER, "--copies=off"),
     ],
 )

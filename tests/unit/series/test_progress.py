@@ -47,6 +47,7 @@ def test_a_runtime_needs_only_the_rows_that_it_allows():
         return {*rows.needed_rows(rows.allowed_rows(ways, 3))} - {
             rows.FAILOVER,
             rows.RETURN,
+            rows.SKEW,
         }
 
     everything = *WAYS, "leader", "members"
@@ -55,6 +56,8 @@ def test_a_runtime_needs_only_the_rows_that_it_allows():
     assert needed(*WAYS) == {rows.ALL_LOSE_POWER}
     assert needed("cut", "kill") == {rows.ALL_KILLED}
     assert not needed("cut")
+    assert rows.SKEW in rows.needed_rows(rows.allowed_rows(["clock"], 3))
+    assert rows.SKEW not in rows.needed_rows(rows.allowed_rows(["cut"], 3))
 
 
 WEIGHTS = {name: row.weight for name, row in rows.ROWS.items() if row.episode}
