@@ -4,10 +4,11 @@ The last reads of a key are those that began after its last commit. Most levels 
 old data. So a write that all of them lack is lost only if a slow replica is no likely explanation.
 
 After the replicas have had time to catch up, the write is lost if these reads have a later append,
-or if two clients read at all nodes after all changes. If a slow replica can explain them, the
-verdict is INCONCLUSIVE. One client's stale read passes if it is just the end of a load with stale
-reads. Keys without stale reads are no part of this load, so their number does not matter. A single
-old read of a register also passes, unless the test reads several keys at its end.
+or if two clients read at all nodes after all changes. The latter needs times, because only they
+rule out a slow replica. If one can explain the reads, the verdict is INCONCLUSIVE. One client's
+stale read passes if it is just the end of a load with stale reads. Keys without stale reads are no
+part of this load, so their number does not matter. A single old read of a register also passes,
+unless the test reads several keys at its end.
 
 A transaction without an answer has committed if a read shows one of its writes. If the last reads
 lack another one, the verdict is INCONCLUSIVE.
@@ -272,7 +273,8 @@ class _Ending:
             is_unusual = old and (self._lists or self._has_load)
             if overtaken or several or self._read_back or is_unusual:
                 settled = old and self._has_caught_up(write[0], last[-1][0])
-                yield _Gap(write, last[-1], settled and (overtaken or everywhere))
+                is_proven = overtaken or (everywhere and self._history.timed)
+                yield _Gap(write, last[-1], settled and is_proven)
 
     def _vanished(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
         """The writes that were still there after the last commit, and then no longer."""
@@ -281,7 +283,8 @@ class _Ending:
             for write, _ in key.lacking(same, lists=self._lists):
                 if self._is_old(write[0], last[-1][0], overtaken=True):
                     settled = self._has_caught_up(write[0], last[-1][0])
-                    yield _Gap(write, last[-1], settled and _clients(same) == _clients(last))
+                    is_proven = _clients(same) == _clients(last) and self._history.timed
+                    yield _Gap(write, last[-1], settled and is_proven)
 
     def _are_everywhere(self, reads: Sequence[_Access]) -> bool:
         return len(_clients(reads)) > 1 and self._nodes <= {it.node for it, _ in reads}
