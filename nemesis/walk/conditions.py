@@ -270,7 +270,8 @@ class Conditions:
         limit_ns, self.exited = until_ns - looked_ns, []
         exits_ns = defaultdict[str, list[int]](list)
         while not (found := find()) and self._seen.now() < until_ns and not self._is_stopped():
-            pause_s = min(pause_after(self._seen.now() - began_ns, POLL_S), EARLY_S)
+            left_s = max(POLL_S, (until_ns - self._seen.now()) / SECOND)
+            pause_s = min(pause_after(self._seen.now() - began_ns, POLL_S), EARLY_S, left_s)
             if calls := [call for _, call in self._latest.values() if not call.done()]:
                 await asyncio.wait(calls, timeout=pause_s, return_when=asyncio.FIRST_COMPLETED)
             else:

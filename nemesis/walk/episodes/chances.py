@@ -1,7 +1,7 @@
 """All chances and decks of a walk. Only the :class:`~.dealer.Dealer` draws from them.
 
 The cards of a deck are dealt in a random order, so that a short walk gets each one.
-``python -m benchmarks.ingredients`` measures what the walk loses without an ingredient.
+``track-record/count_finds.py`` measures what the walk loses without an ingredient.
 """
 
 from __future__ import annotations
