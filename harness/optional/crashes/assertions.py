@@ -11,7 +11,10 @@ from harness.optional.crashes.timeline import Timeline
 
 
 def take_violation(servers: Servers, timeline: Timeline) -> CheckResult | None:
-    """The result, if an assertion has failed since the last call, and without a disk error."""
+    """Returns the result if an assertion has failed since the last call, and forgets the failures.
+
+    Failures in a life with a disk error do not count.
+    """
     assertions = servers.assertions
     does_count = assertions.has_failures() and not timeline.life.error
     result = judge_assertions(assertions.seen(timeline.origin_ns)) if does_count else None

@@ -46,6 +46,10 @@ LONG_LIFE = (START, *[WRITE] * 64)
 Only its new kinds of states are tried."""
 LAST_LIFE = Life(CrashState(END, UNSYNCED), (START, READ))
 """The mistakes of a recovery often show only after the next crash."""
+_FIRST_PAGE = 0
+_LAST_PAGE = 9
+_PLACES_PER_FILE = 10
+"""The ``skip`` of a read error chooses a file and one of its pages. See ``RecordsFiles.fail``."""
 
 
 class Case(NamedTuple):
@@ -124,37 +128,48 @@ def after_crash(rng: Random, state: CrashState) -> tuple[Life, Life]:
 
 
 def repetition(rng: Random, timeline: Timeline, state: CrashState) -> tuple[Life, ...]:
-    """The lives that make an interrupted action or shutdown again, which may trip over its remains.
+    """Returns the lives that repeat the action or shutdown which a kill at ``state`` interrupts.
 
-    There are none for other states.
+    The repeated step may trip over the remains of the first one. Other states get no lives.
     """
-    step = timeline.steps[timeline.step_at(state.position)][1].removeprefix(BESIDE)
-    if state.kind != KILL or not (step == STOP or step.endswith("()")):
+    _, interrupted = timeline.steps[timeline.step_at(state.position)]
+    step = interrupted.removeprefix(BESIDE)
+    is_action = step.endswith("()")
+    if state.kind != KILL or not (step == STOP or is_action):
         return ()
     first, last = after_crash(rng, state)
-    return replace(first, steps=(*first.steps, step if step == STOP else BESIDE + step)), last
+    repeated = BESIDE + step if is_action else step
+    return replace(first, steps=(*first.steps, repeated)), last
 
 
 def with_errors(
     rng: Random, recorded: Timeline, parts: Sequence[tuple[int, int]]
 ) -> Iterator[tuple[Group, Case]]:
-    """Cases that repeat a life of the recording, and fail one operation in one of its parts."""
+    """Yields cases that repeat a life of the recording, and fail one of its file operations.
+
+    ``parts`` has the first and last position of each span whose operations are failed. The cases
+    with read errors come last.
+    """
     chosen = {position for first, last in parts for position in range(first, last + 1)}
-    first = 0 if recorded.parent else parts[0][0]
+    since = 0 if recorded.parent else parts[0][0]
     steps = tuple(step for _, step in recorded.steps)
     seen = Counter[tuple[int, str]]()
-    starts = CrashState(first), CrashState(recorded.ready_position())
-    for position, change in enumerate(recorded.files[first:], first):
+    before_first_start = CrashState(since)
+    before_load = CrashState(recorded.ready_position())
+    for position, change in enumerate(recorded.files[since:], since):
         if change.is_mapped:
             continue
         point = recorded.point(position)
         step = recorded.step_at(position)
-        state = recorded.life.state if recorded.parent else starts[step > 0]
+        if recorded.parent:
+            state = recorded.life.state
+        else:
+            state = before_load if step > 0 else before_first_start
         errors = ERRORS.get(change.verb, ()) if position in chosen else ()
         for how in errors:
             # A later compaction or shutdown can hide the harm of an error, but can also cause it.
             short = steps if steps[step] in (LISTEN, STOP) else (*steps[: step + 1], WRITE, WRITE)
-            error = DiskError(change.name, seen[step, change.name], how, step)
+            error = DiskError(change.name, skip=seen[step, change.name], how=how, step=step)
             life = Life(state, rng.choice((short, short, steps)), error)
             lives = life, *after_crash(rng, LAST_LIFE.state)
             yield Group(point, how, ""), Case(recorded.parent or recorded, lives)
@@ -163,7 +178,7 @@ def with_errors(
 
 
 def _with_read_errors(rng: Random, recorded: Timeline) -> Iterator[tuple[Group, Case]]:
-    """Cases that follow a life, and cannot read one page from the start, a read or an action on.
+    """Yields cases that follow a life, in which one page of a file becomes unreadable.
 
     The recording has no reads, because the kernel's cache hides most. So each written file is
     tried. Only the first life and the long ones count, because the others leave similar files.
@@ -178,9 +193,10 @@ def _with_read_errors(rng: Random, recorded: Timeline) -> Iterator[tuple[Group, 
     point = recorded.point(len(recorded.files))
     for how, pattern, beginning in product(ERRORS.get("read", ()), sorted(patterns), beginnings):
         group = Group(point, how, f"{pattern} in {beginning[-1]} after {len(steps)} steps")
-        other_file = 10 * rng.randint(1, 99)
-        for place in (other_file + rng.randint(1, 8), other_file, 9, 0):
-            error = DiskError(f"read {pattern}", place, how, len(beginning) - 1)
+        other_file = _PLACES_PER_FILE * rng.randint(1, 99)
+        inner_page = rng.randint(_FIRST_PAGE + 1, _LAST_PAGE - 1)
+        for place in (other_file + inner_page, other_file + _FIRST_PAGE, _LAST_PAGE, _FIRST_PAGE):
+            error = DiskError(f"read {pattern}", skip=place, how=how, step=len(beginning) - 1)
             life = Life(CrashState(END), (*beginning, WRITE, READ), error)
             yield group, Case(recorded, (life, *after_crash(rng, LAST_LIFE.state)))
 

@@ -24,16 +24,20 @@ def file_words(path: str) -> str:
 
 
 def folder_words(path: str) -> str:
-    """The same for a folder."""
+    """Returns the path or pattern of a folder as words for a sentence."""
     return file_words(path) if path in ("", ".") else f"the folder {file_words(path)}"
 
 
 def is_violation(timeline: Timeline) -> bool:
-    """Data that is missing counts too, until a patient life has waited for it."""
+    """Returns whether a life has failed with a violation, or with what may become one.
+
+    An uncertain result about the data counts too, until a patient life has waited for that data.
+    """
     if not timeline.failure:
         return False
-    result, is_certain, *_ = timeline.failure
-    return result.verdict is Verdict.INVALID or not (is_certain or result.checker == LIVENESS)
+    result = timeline.failure.result
+    may_lack_data = not timeline.failure.is_certain and result.checker != LIVENESS
+    return result.verdict is Verdict.INVALID or may_lack_data
 
 
 def has_wrong_data(life: Timeline) -> bool:
@@ -77,21 +81,27 @@ def symptom(failure: CheckResult) -> str:
 
 def _asserted(failure: CheckResult) -> str:
     """The cause that all runs give to a failed assertion. Empty for other failures."""
-    return next((cause.id for cause in map(failed_assertion, failure.anomalies) if cause), "")
+    for anomaly in failure.anomalies:
+        if cause := failed_assertion(anomaly):
+            return cause.id
+    return ""
 
 
 def signature(last: Timeline) -> object:
-    """Equal crashes between equal operations have the same cause, so only one is examined."""
+    """Returns a key that is equal for failures with the same symptom and the same faults.
+
+    Equal crashes between equal operations have the same cause, so only one is examined.
+    """
     assert last.failure
-    faults = (
-        (
-            life.state[1:3],
-            before.neighbours(before.position_of(life.state)),
-            life.error and (life.error.name, life.error.how, life.steps[life.error.step]),
-        )
-        for before, after in pairwise(last.lineage())
-        if not (life := after.life).is_plain
-    )
+    faults: list[object] = []
+    for before, after in pairwise(last.lineage()):
+        life = after.life
+        if life.is_plain:
+            continue
+        loss = life.state.kind, life.state.file
+        neighbours = before.neighbours(before.position_of(life.state))
+        error = life.error and (life.error.name, life.error.how, life.steps[life.error.step])
+        faults.append((loss, neighbours, error))
     return symptom(last.failure.result), is_of_new_node(last), *faults
 
 
@@ -134,9 +144,16 @@ def cause_of(last: Timeline, *, syncs: bool) -> str:
             crash = "a kill or power loss" if lacks_pages else "a kill"
             again = "" if timeline is last else ", and a second crash"
             return f"{crash} during {phase_of(before, position)}{again}"
-    kinds = (str(kind_of(anomaly.kind)) for anomaly in last.failure.result.anomalies)
-    actions = [step.removeprefix(BESIDE) for _, step in last.steps if step.endswith("()")]
+    anomalies = last.failure.result.anomalies
+    harm = str(kind_of(anomalies[0].kind)) if anomalies else "a violation"
+    return f"{harm} {_occasion(last)}"
+
+
+def _occasion(last: Timeline) -> str:
+    """Returns the words for what came before a failure that no crash state or error explains."""
     if last.life.is_tour and last.faults:
-        return f"{next(kinds, 'a violation')} while nodes left and returned"
-    when = "after a restart" if lives else f"after {actions[-1]}" if actions else "without a fault"
-    return f"{next(kinds, 'a violation')} {when}"
+        return "while nodes left and returned"
+    if last.parent:
+        return "after a restart"
+    actions = [step.removeprefix(BESIDE) for _, step in last.steps if step.endswith("()")]
+    return f"after {actions[-1]}" if actions else "without a fault"

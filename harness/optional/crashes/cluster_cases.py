@@ -25,7 +25,7 @@ WRITES_BEFORE_REPETITION = 20
 
 
 def rare_positions(views: Sequence[Timeline]) -> dict[str, set[int]]:
-    """For each node, the positions whose point only catch-ups have, and those shortly after.
+    """Returns for each node the positions whose point occurs only in catch-ups, and the next few.
 
     If the catch-ups only repeat the usual work, all their positions count.
     """
@@ -41,15 +41,20 @@ def rare_positions(views: Sequence[Timeline]) -> dict[str, set[int]]:
     usual = {place(view, at) for view in views for at in positions(view, in_catch_up=False)}
     rare = {}
     for view in views:
-        own = (at for at in positions(view, in_catch_up=True) if place(view, at) not in usual)
-        rare[view.node] = with_following(view, own)
+        only_in_catch_ups = (
+            at for at in positions(view, in_catch_up=True) if place(view, at) not in usual
+        )
+        rare[view.node] = with_following(view, only_in_catch_ups)
     if any(rare.values()):
         return rare
     return {view.node: {*positions(view, in_catch_up=True)} for view in views}
 
 
 def has_sent_snapshot(views: Sequence[Timeline]) -> bool:
-    """Whether the long catch-up has made files that not every start makes."""
+    """Returns whether the long catch-up has created or renamed files that not every start does.
+
+    A file is usual if a recovery makes it, and the short catch-up too, if that has made any file.
+    """
     made: defaultdict[str, set[str]] = defaultdict(set)
     for view in views:
         for position, change in enumerate(view.files):

@@ -49,6 +49,19 @@ NO_RETURN = (
 )
 
 
+def _last_passed_read_ns(tour: Timeline) -> int:
+    """Returns when the last reads that passed began in a tour that has failed later, or else 0.
+
+    Reads have passed if another step follows them, unless that step asks the absent nodes.
+    """
+    starts_ns = (
+        at_ns
+        for (at_ns, step), (_, following) in pairwise(tour.steps)
+        if step == READ and following != ASK_ALL
+    )
+    return max(starts_ns, default=0)
+
+
 class ClusterSearch(Search):
     """The search on one cluster."""
 
@@ -71,8 +84,7 @@ class ClusterSearch(Search):
                 await self._keep(tour, self._guess(tour))
             else:
                 self.tally.obstacle = failure.result.reason
-            passed = (step for step, (_, following) in pairwise(tour.steps) if following != ASK_ALL)
-            until_ns = max((at_ns for at_ns, step in passed if step == READ), default=0)
+            until_ns = _last_passed_read_ns(tour)
         if self.servers.stale_read and not is_violation(tour):
             await self._keep_stale_read(tour, self.servers.stale_read)
         if not changes:
@@ -81,13 +93,17 @@ class ClusterSearch(Search):
             await self._list_tour(views, until_ns)
 
     async def _keep_stale_read(self, tour: Timeline, stale_read: Failure) -> None:
-        """The tour has continued after it, so that crash states are still tried."""
+        """Keeps a stale read of the tour as a finding.
+
+        A copy of the tour gets the failure, because the tour itself has continued after that read.
+        """
         failed = copy(tour)
         failed.failure = stale_read
         kind = findings.kind_of(stale_read.result.anomalies[0].kind)
         await self._keep(failed, guess(f"{kind} without a fault"))
 
     async def _list_tour(self, views: list[Timeline], until_ns: int) -> None:
+        """Queues the cases of each node as the victim, for crashes up to ``until_ns``."""
         servers = self.servers
         rare = cluster_cases.rare_positions(views)
         has_caught_up = any(step == LONG_CATCH_UP for _, step in views[0].steps)
@@ -115,27 +131,31 @@ class ClusterSearch(Search):
                     self._add([*cluster_cases.cases_of(view, state, group, actions)])
 
     def _next(self) -> tuple[Group, Case]:
+        """Takes the next case, and adds a power loss to some of the cases with peers."""
         group, case = super()._next()
         if group.is_alone:
             self.tally.lone_starts[group.point] += 1
-        if not (group.is_alone or group.interruptions) and len(case.lives) == 1:
+        is_simple_with_peers = not (group.is_alone or group.interruptions) and len(case.lives) == 1
+        if is_simple_with_peers:
             self._with_peers += 1
             if self._with_peers % SECOND_CRASH_EVERY == 0:
                 return group, Case(case.base, (*case.lives, LAST_LIFE))
         return group, case
 
     async def _evaluate(self, group: Group, case: Case, last: Timeline) -> None:
-        self._has_returned |= not (group.is_alone or last.failure)
-        tried = self.tally.tried
+        has_passed_with_peers = not (group.is_alone or last.failure)
+        self._has_returned |= has_passed_with_peers
+        tried_before = self.tally.tried
         await super()._evaluate(group, case, last)
         if group.is_alone:
-            self.tally.alone += self.tally.tried - tried
+            self.tally.alone += self.tally.tried - tried_before
 
     async def _investigate(self, case: Case, last: Timeline) -> CheckResult | None:
         assert last.failure
         if is_violation(last) and not await self._can_return_together(last):
             return unjudged(last.failure.result, NO_RETURN)
-        if last.failure.exited and last.parent is case.base and not last.life.is_alone:
+        is_first_life_with_peers = last.parent is case.base and not last.life.is_alone
+        if last.failure.exited and is_first_life_with_peers:
             case, last = await self._narrowed(case, last)
         return await super()._investigate(case, last)
 
@@ -147,23 +167,25 @@ class ClusterSearch(Search):
         assert last.failure
         view = case.base
         life = last.life
-        seen = symptom(last.failure.result)
+        first_symptom = symptom(last.failure.result)
         if last.failure.exited != view.node:
             view = view.of(last.failure.exited)
             life = replace(life, state=CrashState(view.position_at(last.cut_ns)))
         lives = [] if self._false_exits else [replace(life, steps=(ALONE,))]
         if view is not case.base:
             lives.append(life)
-        for other in (Case(view, (simpler,)) for simpler in lives):
-            again = await self._try(other, last)
-            if again.failure and symptom(again.failure.result) == seen:
-                return other, again
+        for simpler in lives:
+            narrower = Case(view, (simpler,))
+            again = await self._try(narrower, last)
+            if again.failure and symptom(again.failure.result) == first_symptom:
+                return narrower, again
         return case, last
 
     async def _can_return_together(self, kept: Timeline) -> bool:
-        """Whether the cluster passes on the files of an early moment.
+        """Returns whether the cluster passes on its early files, and else ends the search.
 
-        Otherwise each state would look like a violation.
+        Without this test, each state would look like a violation. The disks keep the logs of
+        ``kept``.
         """
         if not self._has_returned:
             tour = self.recording[0]
@@ -180,7 +202,11 @@ class ClusterSearch(Search):
         """The tour has shown that the calls pass without a crash."""
 
     async def _confirm(self, last: Timeline) -> Timeline:
-        """An exit of a victim that was alone counts only if its peers do not help."""
+        """Repeats a failed life with patience. A victim that was alone now starts with its peers.
+
+        Its exit counts only if the peers do not help. If they help ``MOST_FALSE_EXITS`` times in a
+        row, the cases without peers are dropped.
+        """
         if not (last.life.is_alone and last.parent):
             return await super()._confirm(last)
         life = replace(last.life, steps=(JOIN, WRITE, READ))
@@ -193,17 +219,22 @@ class ClusterSearch(Search):
         return last
 
     def _cause(self, last: Timeline) -> str:
-        """A catch-up has many steps, so the way in which a server exits tells its bugs apart."""
+        """Guesses the cause of a failure, and tells kills apart by how the server exits.
+
+        A catch-up has many steps, so kills during one may hit different bugs. A known symptom gets
+        the cause of its finding. A new symptom gets the name of its point too, if its cause is
+        taken.
+        """
         assert last.failure
         cause = super()._cause(last)
         if not (last.parent and last.failure.exited):
             return cause
         position = last.parent.position_of(last.life.state)
-        seen = symptom(last.failure.result)
+        own_symptom = symptom(last.failure.result)
         of_kill = f"a kill during {phase_of(last.parent, position)}"
-        for known, finding in self.tally.findings.items():
-            is_alike = finding.failure and symptom(finding.failure) == seen
-            if known.startswith(guess(of_kill).title) and is_alike:
+        for label, finding in self.tally.findings.items():
+            is_alike = finding.failure and symptom(finding.failure) == own_symptom
+            if label.startswith(guess(of_kill).title) and is_alike:
                 return finding.cause.key.removeprefix(guess("").key)
         if cause == of_kill and guess(cause).title in self.tally.findings:
             return f"{cause}, before “{last.parent.point(position).partition(',')[0]}”"

@@ -64,6 +64,7 @@ class ClusterSteps(Steps):
         self._end_absences(self.servers.nodes)
 
     async def _follow(self, step: str, *, is_near_end: bool) -> None:
+        """Makes a step. Starts the absent nodes if reads need them, or if the cluster stalls."""
         if step == READ and self._must_skip_reads and JOIN not in self.timeline.life.steps:
             await self._take(JOIN)
         try:
@@ -82,12 +83,13 @@ class ClusterSteps(Steps):
         elif step == RESTART:
             await self._take_away((self.timeline.node,))
             await self._start_all()
-        elif step != READ:
+        elif step == READ:
+            if not self._must_skip_reads:
+                await self._read()
+                await self._await_readers()
+                await self._blame_crashes()
+        else:
             await super()._make(step)
-        elif not self._must_skip_reads:
-            await self._read()
-            await self._await_readers()
-            await self._blame_crashes()
 
     async def _read(self) -> None:
         """Data counts as lost only if the absent nodes do not bring it back."""
@@ -99,6 +101,7 @@ class ClusterSteps(Steps):
             await self._ask_all()
 
     async def _ask_all(self) -> None:
+        """Starts the absent nodes and reads again, after the running ones have lacked data."""
         timeline = self.timeline
         timeline.failure = None
         try:
@@ -113,10 +116,17 @@ class ClusterSteps(Steps):
             raise
 
     async def _await_readers(self) -> None:
-        """If all nodes run, as many must answer reads as at the start of the tour."""
+        """Repeats the reads until as many nodes answer as at the start of the tour.
+
+        It gives up without a failure if a node is away or has exited, or the life has a disk error.
+        """
         readers = self.servers.readers
         rounds = 1
-        while len(self.running) - len(errors := self._silent()) < len(readers):
+        while True:
+            errors = self._silent()
+            answering = len(self.running) - len(errors)
+            if answering >= len(readers):
+                return
             if self.away or self.timeline.life.error or await self._gone():
                 return
             if self._step_s() > self.wait_s and rounds >= LEAST_CALLS:
@@ -140,12 +150,17 @@ class ClusterSteps(Steps):
         }
 
     def _ends_life(self, violation: CheckResult) -> bool:
+        """Returns whether a violation ends the life. Only a stale read may let it continue.
+
+        If the tour sees a stale read without a fault, it notes that read for a finding. From then
+        on, stale reads end no life.
+        """
         servers = self.servers
         timeline = self.timeline
         if not is_only_stale([violation]):
             return True
         if timeline.life.is_tour and not (timeline.faults or self.away):
-            servers.stale_read = Failure(violation, True)
+            servers.stale_read = Failure(violation, is_certain=True)
             servers.skips_stale_reads = True
         return not servers.skips_stale_reads
 
@@ -155,7 +170,10 @@ class ClusterSteps(Steps):
 
     @property
     def _service_s(self) -> float:
-        """No server is blamed while others are away, so patience would only cost time."""
+        """How long the running servers may take to serve.
+
+        No server is blamed while others are away, so patience would then only cost time.
+        """
         if not self.away:
             return self.wait_s
         if self.servers.run.plan.promises.owes_failover:
@@ -176,7 +194,7 @@ class ClusterSteps(Steps):
         await super()._unserved(kind, error, is_judged=is_judged, is_proof=is_proof)
 
     async def _blame_crashes(self) -> None:
-        """Ends the life if a server that has served has crashed. It may exit in other ways."""
+        """Ends the life if a running server has crashed. Other kinds of exits are allowed."""
         for node in await self._gone():
             exited = await self._exit_of(node)
             if kind_of(exited, Setting(was_disturbed=True, may_be_cut_off=True)) == CRASH:
@@ -195,7 +213,8 @@ class ClusterSteps(Steps):
             return nodes
 
         self.running = [node]
-        result = (await bring_all_back(self.cluster, [node], self._unless_exit(survives), 0))[node]
+        returns = await bring_all_back(self.cluster, [node], self._unless_exit(survives), limit_s=0)
+        result = returns[node]
         if isinstance(result, NotStarted):
             raise result.error
         if isinstance(result, Exited):
@@ -205,11 +224,13 @@ class ClusterSteps(Steps):
     async def _start_majority(self) -> None:
         """Starts the victim with the peers that know least, so that its own data decides."""
         timeline = self.timeline
-        count = len(self.servers.nodes) // 2
+        needed_peers = len(self.servers.nodes) // 2
         if not self.servers.needs_all:
-            for node in timeline.peers[count:]:
+            for node in timeline.peers[needed_peers:]:
                 self._absences[node] = timeline.began_ns, "starts later"
-            if await self._serve_with((timeline.node, *timeline.peers[:count]), self.short_wait_s):
+            majority = timeline.node, *timeline.peers[:needed_peers]
+            does_serve = await self._serve_with(majority, self.short_wait_s)
+            if does_serve:
                 return
         await self._start_all()
 
@@ -219,7 +240,8 @@ class ClusterSteps(Steps):
         self.running = [node for node in self.running if node not in gone]
         try:
             exits = await self._bring(self.away, self.wait_s)
-            for _ in range(STARTS - 1 if self.is_patient else 0):
+            retries = STARTS - 1 if self.is_patient else 0
+            for _ in range(retries):
                 if exits:
                     await self._await_quorum()
                     exits = await self._bring(self.away, self.wait_s)
@@ -262,7 +284,7 @@ class ClusterSteps(Steps):
         self._keep_output()
         self.lines |= {node: [] for node in nodes}
         self.running = [*dict.fromkeys((*self.running, *nodes))]
-        returns = await bring_all_back(self.cluster, nodes, self._unless_exit(serve), 0)
+        returns = await bring_all_back(self.cluster, nodes, self._unless_exit(serve), limit_s=0)
         for result in returns.values():
             if isinstance(result, NotStarted):
                 raise result.error
@@ -271,6 +293,7 @@ class ClusterSteps(Steps):
         return exits
 
     async def _take_away(self, nodes: Collection[str], *, orderly: bool = False) -> None:
+        """Kills or shuts down the servers of these nodes, and notes when their absence began."""
         await self._close_clients()
         processes = self.cluster.processes
         for node in nodes:
@@ -281,6 +304,7 @@ class ClusterSteps(Steps):
         )
 
     def _end_absences(self, nodes: Collection[str]) -> None:
+        """Records a fault for each of these nodes that has been away until now."""
         timeline = self.timeline
         for node in [node for node in nodes if node in self._absences]:
             since_ns, words = self._absences.pop(node)

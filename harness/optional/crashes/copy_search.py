@@ -96,7 +96,8 @@ class CopySearch(Search):
             if await exited_nodes(servers.cluster):  # Otherwise small values will do.
                 self.tally.obstacle = f"{error}. Pass --copies off"
                 return
-        await (steps := SlowMajority(servers, first)).run()
+        steps = SlowMajority(servers, first)
+        await steps.run()
         self._seen = await self._run.counting.end()
         self._save(self._seen)
         await save_logs(servers, first)
@@ -115,7 +116,8 @@ class CopySearch(Search):
             self.tally.states = self.tally.tried = 1
             return
         for suspect in self._suspects:
-            crash = self._crash(suspect, UNSYNCED, (suspect.write.end or 0) + 1)
+            just_after_answer_ns = (suspect.write.end or 0) + 1
+            crash = self._crash(suspect, UNSYNCED, just_after_answer_ns)
             last = await self._try(crash, patient=True)
             if last.failure and not _is_broken(last):
                 self.tally.undecided.append(last.failure.result)
@@ -133,13 +135,13 @@ class CopySearch(Search):
         tally.states = tally.tried + len(tally.undecided)
 
     def _lacks_majority(self, suspect: Round, life: Timeline) -> bool:
-        """Whether a write had too few copies, and only the return of all nodes has shown it."""
+        """Returns whether a write had too few copies, and was not read while nodes were away."""
         write = self._copies.writes.get(suspect.write.index)
         if not (write and write.is_short and owes_copies(self._run.plan, self._copies)):
             return False
-        absences = (one for one in life.faults if one.kind != CRASH)
-        absences = (one for one in absences if one.asked_ns >= life.began_ns)
-        returned_ns = min((one.healing_ns or 0 for one in absences), default=0)
+        absences = (fault for fault in life.faults if fault.kind != CRASH)
+        of_this_life = (absence for absence in absences if absence.asked_ns >= life.began_ns)
+        returned_ns = min((absence.healing_ns or 0 for absence in of_this_life), default=0)
         return not any(
             read.call.key == suspect.write.call.key
             and read.outcome is Outcome.OK
@@ -149,9 +151,10 @@ class CopySearch(Search):
         )
 
     async def _survives_restart(self) -> bool:
-        """Keeps a finding if the cluster does not even come back with all its files."""
+        """Returns whether the cluster comes back with all its files, and else keeps a finding."""
         case = Case(self.recording[0], (Life(CrashState(END), (JOIN,)),))
-        if _is_broken(last := await self._try(case, patient=True)):
+        last = await self._try(case, patient=True)
+        if _is_broken(last):
             found = _guess("a kill of all nodes", last)
             await self._keep(last, replace(found, words=f"{found.words} {NO_RESTART}"))
         return not _is_broken(last)
@@ -162,7 +165,11 @@ class CopySearch(Search):
         return [node for node in suspect.slow if write and node in write.durable]
 
     def _crash(self, suspect: Round, kind: str, at_ns: int) -> Case:
-        """The report shows the files of the victim, so a node that had the value comes first."""
+        """Returns a case in which all nodes crash at ``at_ns``, and the slow ones start first.
+
+        The report shows the files of the victim, so the victim is a node that had the value, if
+        any.
+        """
         victim, *peers = dict.fromkeys(
             (*self._holders(suspect), *suspect.slow, *self.servers.nodes)
         )
@@ -172,20 +179,26 @@ class CopySearch(Search):
         return Case(view, (Life(state, steps, moment=Moment(at_ns, tuple(peers))),))
 
     async def _explain(self, suspect: Round, last: Timeline) -> None:
-        """Keeps the finding, if a repair passes. Otherwise the return itself may do the harm."""
+        """Tests why the power loss before ``last`` did harm, and keeps the finding.
+
+        It tries a kill at the same moment, and if that fails, a kill after the nodes have caught
+        up. If both fail, the return to earlier files may do the harm, so the search gets an
+        obstacle instead.
+        """
         assert last.failure
-        kept = await self._try(self._crash(suspect, KILL, last.cut_ns), last, patient=True)
-        if kept.failure:
-            later = await self._try(
+        killed = await self._try(self._crash(suspect, KILL, last.cut_ns), last, patient=True)
+        if killed.failure:
+            killed_later = await self._try(
                 self._crash(suspect, KILL, suspect.quiet_ns), last, patient=True
             )
-            if later.failure:
+            if killed_later.failure:
                 self.tally.obstacle = NO_RETURN.replace("--nemesis crash", "--nemesis unsynced")
                 return
-        repaired = UNREPLICATED_ANSWER if kept.failure else UNSYNCED_ANSWER
-        is_loss = _lacks_data(last) and (not kept.failure or _lacks_data(kept))
-        tested = repaired if is_loss and repaired in shown_causes(suspect, self._copies) else None
-        if is_loss and not kept.failure and self._holders(suspect):
+        suggested = UNREPLICATED_ANSWER if killed.failure else UNSYNCED_ANSWER
+        is_loss = _lacks_data(last) and (not killed.failure or _lacks_data(killed))
+        is_confirmed = is_loss and suggested in shown_causes(suspect, self._copies)
+        tested = suggested if is_confirmed else None
+        if is_loss and not killed.failure and self._holders(suspect):
             tested = await self._unsynced_commit(suspect, last)
         await self._keep(last, tested or _guess("a power loss of all nodes", last))
         self._save(after_power_loss(self._seen, last.origin_ns + last.cut_ns))
@@ -203,7 +216,8 @@ class CopySearch(Search):
                 lost.setdefault(change.name, change)
         for name in [*lost][:MOST_REPAIRS]:
             repaired = Case(view, (replace(life, synced=frozenset({name})),))
-            if not (await self._try(repaired, last, patient=True)).failure:
+            with_sync = await self._try(repaired, last, patient=True)
+            if not with_sync.failure:
                 # If an election decides about the loss, the repair may have passed by chance.
                 is_repeated = _lacks_data(await self._confirm(last))
                 return unsynced_commit(lost[name]) if is_repeated else None
@@ -237,13 +251,14 @@ def suspects(rounds: Sequence[Round], copies: Copies, nodes: Sequence[str]) -> l
         return write is not None and not write.is_short
 
     def with_majority(one: Round) -> Round:
+        """Replaces the slow nodes of a round by as many nodes that had least of its write."""
         if not (write := counted(one)):
             return one
-        order = sorted(
+        least_first = sorted(
             nodes,
             key=lambda node: (node in write.durable, node in write.written, node not in one.slow),
         )
-        return one._replace(slow=tuple(order[: len(one.slow)]))
+        return one._replace(slow=tuple(least_first[: len(one.slow)]))
 
     def rank(one: Round) -> tuple[bool, bool, bool, int]:
         """A write that a majority lacks comes first, because more syncs would not save it."""
@@ -251,8 +266,8 @@ def suspects(rounds: Sequence[Round], copies: Copies, nodes: Sequence[str]) -> l
         return is_safe(one), not one.is_paused, not is_unreplicated, one.took_ns
 
     ordered = sorted(rounds, key=rank)
-    chosen = [one for one in ordered[:MOST_SUSPECTS] if not is_safe(one)] or ordered[:1]
-    return [*map(with_majority, chosen)]
+    unsafe = [suspect for suspect in ordered[:MOST_SUSPECTS] if not is_safe(suspect)]
+    return [*map(with_majority, unsafe or ordered[:1])]
 
 
 def shown_causes(suspect: Round, copies: Copies) -> tuple[Diagnosis, ...]:
@@ -270,15 +285,17 @@ def after_power_loss(seen: SeenMarks, at_ns: int) -> SeenMarks:
     """What the disks would have seen if the recording had ended with a power loss."""
 
     def cut(one: MarkPeriod) -> MarkPeriod:
-        if one.removed_ns is not None and one.removed_ns < at_ns:
+        was_removed = one.removed_ns is not None and one.removed_ns < at_ns
+        if was_removed:
             return one
-        if one.durable_ns is not None and one.durable_ns < at_ns:
+        was_durable = one.durable_ns is not None and one.durable_ns < at_ns
+        if was_durable:
             return one._replace(removed_ns=None, removed_by="")
         return one._replace(durable_ns=None, removed_ns=at_ns, removed_by=POWER_LOSS)
 
     disks = {
         node: DiskMarks(
-            tuple(cut(one) for one in disk.sightings if one.written_ns < at_ns),
+            tuple(cut(period) for period in disk.sightings if period.written_ns < at_ns),
             min(at_ns, disk.until_ns),
         )
         for node, disk in seen.disks.items()

@@ -89,18 +89,18 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
     undone = list[FileOperation]()
     for before, life in pairwise(last.lineage()):
         plan = life.life
-        state = before.in_log(life.life.state)
+        state = before.in_log(plan.state)
         files |= enumerate(before.files[: before.position_of(plan.state) + 1], before.offset)
         is_idle = plan.is_plain or not state.position
-        if not plan.error and (life is last or incidents or not is_idle):
+        is_shown = life is last or bool(incidents) or not is_idle
+        if not plan.error and is_shown:
             fates = await disk.fates(node, before.log, state, plan.synced, is_early=plan.is_early)
             incidents.append(_crash(before, life, files, fates))
             kinds.add(state.kind)
-            undone += [files[index] for index, fate in fates.items() if fate != "kept"]
-            since = min(
-                (index for index in fates if fates[index] != "kept"), default=state.position
-            )
-            cut_off += [change for index, change in files.items() if index >= since]
+            harmed = [index for index, fate in fates.items() if fate != "kept"]
+            undone += [files[index] for index in harmed]
+            first_harmed = min(harmed, default=state.position)
+            cut_off += [change for index, change in files.items() if index >= first_harmed]
         elif not plan.error:
             restarts.append(life.node)
         files.pop(state.position, None)
@@ -109,22 +109,22 @@ async def described(servers: Servers, last: Timeline, diagnosis: Diagnosis) -> O
     await rewind(servers, before, last.life)
     data = {name: await disk.archive(name) for name in servers.nodes}
     if empty := _emptied(data[node], undone) or _emptied(data[node], cut_off):
-        noun = "files" if empty[1:] else "file"
+        noun = "files" if len(empty) > 1 else "file"
         advice.append(f"The crash left the {noun} {joined(empty, 'and')} empty.")
     is_guess_of_folder = not diagnosis.is_tested and last.life.state.kind == NAMES
     if diagnosis.repair:
         advice.append("With the missing sync added to the recording, this crash does no harm.")
     elif is_guess_of_folder and len(folders := _folders(undone)) > 1:
         advice.append(f"The disk lost changes of {joined(folders, 'and')}. Any may lack the sync.")
-    earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
+    of_earlier_lives = [event for event in last.events if event.at_ns < last.steps[0][0]]
     crash = StoredCrash(
         cause=diagnosis.title,
         incidents=tuple(incidents),
         advice=(*advice, *_assumptions(last, diagnosis, kinds)),
-        calls=tuple(event for event in earlier if isinstance(event, Invoke)),
+        calls=tuple(event for event in of_earlier_lives if isinstance(event, Invoke)),
         ends=tuple(
             replace(event, completion=replace(event.completion, transcript=None))
-            for event in earlier
+            for event in of_earlier_lives
             if isinstance(event, Complete)
         ),
         steps=last.life.steps,
@@ -156,13 +156,16 @@ def _in_context(
 
 
 def _folders(changes: Sequence[FileOperation]) -> tuple[str, ...]:
-    """A guess names only the folder of the first lost change, which takes along all later ones."""
+    """Returns the words for each folder in which these changes add, rename or remove a name.
+
+    A guess names only the folder of the first lost change, which takes along all later ones.
+    """
     paths = (PurePosixPath(change.path) for change in changes if change.verb in OF_FOLDERS)
     return tuple(dict.fromkeys(folder_words(pattern_of(str(path.parent))) for path in paths))
 
 
 def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> tuple[str, ...]:
-    """The files that are empty, although the changes write them. Any may have done the harm."""
+    """Returns the files that are empty in the archive, although the changes write to them."""
     written = set()
     for change in changes:
         if change.verb == "write":
@@ -175,15 +178,20 @@ def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> tuple[str, ...
 
 
 def _assumptions(last: Timeline, diagnosis: Diagnosis, kinds: set[str]) -> Iterator[str]:
+    """Yields sentences about what this failure, with its ``kinds`` of crashes, assumes."""
     lives = last.lineage()
     needs = [words for kind, words in ASSUMPTIONS.items() if kind in kinds - {KILL}]
-    for life in (life for life in lives if life.life.error):
-        if [*_dropped(dict(enumerate(life.files)), len(life.files))]:
+    for life in lives:
+        if not life.life.error:
+            continue
+        dropped_writes = [*_dropped(dict(enumerate(life.files)), len(life.files))]
+        if dropped_writes:
             needs.insert(0, "the kernel then drops the pages that it could not sync")
         needs.insert(0, "the disk reports one error")
     logs = (log for life in lives for log in life.logs.values())
     mapped = {change.path for log in logs for change in log.files if change.is_mapped}
-    if mapped and kinds <= {KILL, CUT_WRITE} and any(life.life.state[0] != END for life in lives):
+    has_only_kills = kinds <= {KILL, CUT_WRITE}
+    if mapped and has_only_kills and any(life.life.state.position != END for life in lives):
         needs.append(
             f"a power loss may be needed, as a kill keeps the mapped pages of {min(mapped)}"
         )
@@ -199,30 +207,43 @@ def _assumptions(last: Timeline, diagnosis: Diagnosis, kinds: set[str]) -> Itera
 def _crash(
     before: Timeline, life: Timeline, files: Mapping[int, FileOperation], fates: Mapping[int, str]
 ) -> Incident:
+    """Describes the crash between ``before`` and ``life`` in a sentence and a picture.
+
+    ``files`` and ``fates`` have the operations and what became of them, by their index in the log.
+    """
     state = before.in_log(life.life.state)
     position = state.position - before.offset
-    did = "lost its power" if life.life.loses_power else "was killed"
-    when = "in the middle of" if state.kind == CUT_WRITE else "just before"
-    when = "at" if life.life.is_early else when
-    when = f"{when} “{before.point(position)}”"
+    if life.is_orderly:
+        did = "was shut down"
+    else:
+        did = "lost its power" if life.life.loses_power else "was killed"
+    point = before.point(position)
     if position == len(before.files):
         when = "after its last file operation"
-    did = "was shut down" if life.is_orderly else did
+    elif life.life.is_early:
+        when = f"at “{point}”"
+    elif state.kind == CUT_WRITE:
+        when = f"in the middle of “{point}”"
+    else:
+        when = f"just before “{point}”"
     sentence = f"{life.node} {did} {when}."
     harmed = [index for index, fate in sorted(fates.items()) if fate != "kept"]
     if harmed:
         for fate in ("lost", "partly kept", "kept"):
             hit = [change_words(files[index]) for index in sorted(fates) if fates[index] == fate]
-            more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
-            sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
+            if hit:
+                more = f", and {counted(len(hit) - 1, 'more change')}" if len(hit) > 1 else ""
+                sentence += f" The disk {fate}: {hit[0]}{more}."
     if life.life.moment:
-        first = joined(tuple(sorted((life.node, *life.peers[: len(life.logs) // 2]))), "and")
+        majority = life.node, *life.peers[: len(life.logs) // 2]
+        first = joined(tuple(sorted(majority)), "and")
         sentence = (
             f"All nodes lost their power just after an acknowledgement. {first} started first."
         )
     elif life.peers:
         sentence += f" {joined(tuple(sorted(life.peers)), 'and')} went down too, and lost nothing."
-    shown = {*harmed[:EARLIER], *range(max(before.offset, state.position - SHOWN), state.position)}
+    latest = range(max(before.offset, state.position - SHOWN), state.position)
+    shown = {*harmed[:EARLIER], *latest}
     known = {**dict.fromkeys(_dropped(files, state.position), "lost"), **fates}
     drawn = {index: known.get(index, "durable") for index in sorted(shown)}
     lines = [*_lines(life, files, drawn, life.cut_ns), Line(f"{life.node} {did}", fate="crash")]
@@ -232,7 +253,7 @@ def _crash(
 
 
 def _dropped(files: Mapping[int, FileOperation], until: int) -> Iterator[int]:
-    """The writes whose sync has failed. They were lost before the crash."""
+    """Yields the indexes of the writes whose sync has failed. They were lost before the crash."""
     unsynced: dict[str, list[int]] = {}
     for index in sorted(index for index in files if index < until):
         change = files[index]
@@ -242,10 +263,12 @@ def _dropped(files: Mapping[int, FileOperation], until: int) -> Iterator[int]:
             unsynced.clear()
         elif change.verb == "sync":
             writes = unsynced.pop(change.path, [])
-            yield from writes if change.has_failed else ()
+            if change.has_failed:
+                yield from writes
 
 
 def _error(life: Timeline) -> Iterator[Incident]:
+    """Yields the incident of a life's disk error, if that error has hit an operation."""
     failed = [position for position, change in enumerate(life.files) if change.has_failed]
     if life.life.error and failed:
         shown = range(len(life.files))[max(0, failed[0] - EARLIER) :][:SHOWN]
@@ -258,16 +281,21 @@ def _error(life: Timeline) -> Iterator[Incident]:
 def _lines(
     life: Timeline, files: Mapping[int, FileOperation], fates: Mapping[int, str], until_ns: int
 ) -> Iterator[Line]:
-    """File operations, and the acknowledgements between them."""
+    """Yields a line for each operation in ``fates``, and for the last acknowledgements after it.
+
+    A gap between two operations gets one line with its length instead.
+    """
     writes = [(call.end or 0, shorten(call.words(), 40)) for call in life.acknowledged()]
-    for index, following in zip(fates, [*[*fates][1:], None], strict=False):
+    indexes = [*fates]
+    for index, following in zip(indexes, [*indexes[1:], None], strict=False):
         yield _line(files[index], fates[index])
         if following is not None and following > index + 1:
             yield Line(f"… {counted(following - index - 1, 'operation')}")
             continue
         since_ns = files[index].at_ns - life.origin_ns
         end_ns = until_ns if following is None else files[following].at_ns - life.origin_ns
-        for words in [words for at_ns, words in writes if since_ns <= at_ns < end_ns][-EARLIER:]:
+        acknowledged = [words for at_ns, words in writes if since_ns <= at_ns < end_ns]
+        for words in acknowledged[-EARLIER:]:
             yield Line(words, fate="acknowledged")
 
 

@@ -63,14 +63,17 @@ class Site(NamedTuple):
 
     @property
     def kind(self) -> Undone:
-        """Its patterns may have a ``?`` for each random letter."""
+        """The verb of the operation, with the patterns of its file and, for a name, of its folder.
+
+        The patterns may have a ``?`` for each random letter.
+        """
         change = self.change
         path = self.synced_path
         file = change.name.partition(" ")[2]
         if change.verb not in OF_FOLDERS:
             return Undone(change.verb, file)
-        is_parent = path == str(PurePosixPath(change.path).parent)
-        folder = str(PurePosixPath(file).parent) if is_parent else pattern_of(path)
+        is_same_folder = path == str(PurePosixPath(change.path).parent)
+        folder = str(PurePosixPath(file).parent) if is_same_folder else pattern_of(path)
         return Undone(change.verb, file, folder)
 
     @property
@@ -101,7 +104,7 @@ def added_sync(kind: Undone) -> str:
 
 
 def unsynced(kind: Undone) -> Diagnosis:
-    """A sync after each operation of this kind removes the failure."""
+    """Returns the cause for a failure that a sync after each operation of this kind removes."""
     file = _general(kind.file)
     folder = _general(kind.folder)
     sync = added_sync(kind)
@@ -123,7 +126,10 @@ def unsynced(kind: Undone) -> Diagnosis:
 
 
 def missing_sync(site: Site, crash_position: int) -> Diagnosis:
-    """A sync after each operation like that of ``site`` removes the failure."""
+    """Returns the cause for a failure that a sync after each operation like ``site`` removes.
+
+    Its advice names the event before which the sync was due.
+    """
     change = site.change
     target = site.synced_words()
     deadline = _deadline(site, crash_position)
@@ -152,7 +158,10 @@ def missing_sync(site: Site, crash_position: int) -> Diagnosis:
 
 
 def _deadline(site: Site, crash_position: int) -> FileOperation | None:
-    """The first later operation that gives up other data, unless an answer comes before it."""
+    """Returns the first operation between ``site`` and the crash that gives up other data.
+
+    Returns None if there is none, or if a call has ended before it.
+    """
     life = site.life
     for position in range(site.position + 1, crash_position):
         if life.files[position].verb in _DESTRUCTIVE:
@@ -162,9 +171,11 @@ def _deadline(site: Site, crash_position: int) -> FileOperation | None:
 
 
 def _near_miss(site: Site) -> str:
-    """Names a sync of the same call that was probably meant for this operation."""
-    life, position, path = *site, site.synced_path
-    for after in life.files[position + 1 : position + 2]:
+    """Returns a clause about an adjacent sync that was probably meant for this operation, or ""."""
+    life, position = site
+    path = site.synced_path
+    if position + 1 < len(life.files):
+        after = life.files[position + 1]
         if (after.verb, after.pattern) == ("sync", site.synced_pattern) and after.path != path:
             return f", because the sync went to {after.path}"
     if 0 < position <= len(life.files):
@@ -176,7 +187,7 @@ def _near_miss(site: Site) -> str:
 
 
 def missing_sync_in_recovery(site: Site) -> Diagnosis:
-    """A kill has left the operation of ``site`` unsynced, and the next start relies on it."""
+    """Returns the cause for a start that relies on an operation which a kill has left unsynced."""
     target = site.synced_words()
     return Diagnosis(
         f"a missing sync of {site.synced_words(as_pattern=True)} in the recovery",
@@ -196,7 +207,10 @@ def never_syncs(sites: Sequence[Site]) -> Diagnosis:
 
 
 def incomplete_write(site: Site, *, shows_later: bool) -> Diagnosis:
-    """The server survives this write if it is complete or absent, but not a part of it."""
+    """Returns the cause for a write that is harmless if it is complete or absent, but not in part.
+
+    ``shows_later`` is whether the harm showed only after a further restart.
+    """
     path = site.change.path
     pattern = site.change.pattern
     advice = "Let the recovery detect and undo this, or write a copy and rename it."
@@ -214,7 +228,10 @@ def incomplete_write(site: Site, *, shows_later: bool) -> Diagnosis:
 
 
 def not_atomic(first: Site, last: FileOperation | None) -> Diagnosis:
-    """A crash is harmless before ``first``, and after ``last`` if that is known."""
+    """Returns the cause for a kill that does harm only after the operation ``first``.
+
+    ``last`` is the operation after which a kill is harmless again, if that is known.
+    """
     change = first.change
     pattern = first.change.pattern
     span = f"between {noun(change)} and {noun(last)}" if last else f"after {noun(change)}"
@@ -230,7 +247,7 @@ def not_atomic(first: Site, last: FileOperation | None) -> Diagnosis:
 
 
 def early_answer(following: FileOperation | None) -> Diagnosis:
-    """The files of a kill fit the history only without its last answers."""
+    """Returns the cause for a kill whose files fit the history only without its last answers."""
     hint = f" The next file operation was {noun(following)}." if following else ""
     return Diagnosis(
         "calls are answered before their data is written",
@@ -242,7 +259,7 @@ def early_answer(following: FileOperation | None) -> Diagnosis:
 
 
 def mishandled_error(site: Site, how: str) -> Diagnosis:
-    """A crash at this error is harmless, so the server's reaction does the harm."""
+    """Returns the cause for a disk error that does harm only through the server's reaction."""
     change = site.change
     pattern = site.change.pattern
     target = folder_words(pattern) if pattern == "." else file_words(pattern)
@@ -271,7 +288,10 @@ def mishandled_error(site: Site, how: str) -> Diagnosis:
 
 
 def race(action: str) -> Diagnosis:
-    """The same calls pass one at a time. ``action`` is the one that ran beside writes, if any."""
+    """Returns the cause for calls that pass one at a time.
+
+    ``action`` is the one that ran beside the writes. It is empty if only calls were concurrent.
+    """
     words = "It needs no fault, and the same calls pass one at a time. Check the locks."
     if not action:
         return Diagnosis(RACE, RACE, f"Concurrent calls interfere with each other. {words}")

@@ -57,9 +57,9 @@ class Examination(Reduction):
         return await self._cause()
 
     async def known_cause(self, known: Collection[str]) -> Diagnosis | None:
-        """The missing sync among some ``known`` ones that removes the failure as it is.
+        """Returns the cause if one of the ``known`` syncs removes the failure, and else None.
 
-        It takes only about two trials, because nothing is reduced.
+        It takes only about two trials, because the failure is not reduced.
         """
         if self.depths(lambda timeline: timeline.life.error):
             return None
@@ -68,8 +68,8 @@ class Examination(Reduction):
             return None
         depth = losses[-1]
         crashed, after = self.last.lineage()[depth - 1 : depth + 1]
-        own = (site for site in await self._lost(depth) if site.life is crashed)
-        lost = [site for site in own if diagnoses.added_sync(site.kind) in known]
+        of_crashed_life = (site for site in await self._lost(depth) if site.life is crashed)
+        lost = [site for site in of_crashed_life if diagnoses.added_sync(site.kind) in known]
         names = await self._needed_syncs(depth, lost)
         sites = [site for site in lost if [site.change.name] == names]
         if sites and await self._has_place_for_sync(depth, sites[-1]):
@@ -86,14 +86,18 @@ class Examination(Reduction):
         return await self._of_kill((kills or self.depths(bool))[-1])
 
     async def _of_error(self, depth: int) -> Diagnosis | None:
+        """Tries a kill right after the failed operation of the life at ``depth``.
+
+        If that passes, the server's reaction to the error does the harm.
+        """
         hit = self.last.lineage()[depth]
         if (position := hit.failed_position()) is None:
             return None
         assert hit.life.error
         later = [timeline.life for timeline in self.last.lineage()[depth + 1 :]] or [LAST_LIFE]
-        stop = replace(later[0], state=CrashState(position + 1), is_early=True)
+        killed_at_error = replace(later[0], state=CrashState(position + 1), is_early=True)
         site = Site(hit, position)
-        result = await self.trial(Case(hit, (stop, *later[1:])))
+        result = await self.trial(Case(hit, (killed_at_error, *later[1:])))
         if not result.failure:
             return diagnoses.mishandled_error(site, hit.life.error.how)
         if not is_violation(result) or site.change.verb not in ("write", "sync"):
@@ -102,6 +106,11 @@ class Examination(Reduction):
         return diagnoses.incomplete_write(site, shows_later=result.parent is not hit)
 
     async def _of_loss(self, depth: int) -> Diagnosis | None:
+        """Finds the cause of a failure that needs the loss of data before the life at ``depth``.
+
+        It looks for a missing sync. If no sync can help, it tries an earlier kill, assumes an
+        incomplete write, or examines an earlier loss.
+        """
         life = self.last.lineage()[depth].life
         if not self.syncs and life.loses_power and life.state.file:  # So that all syncs are named.
             whole = CrashState(life.state.position, UNSYNCED)
@@ -124,23 +133,27 @@ class Examination(Reduction):
             return diagnoses.never_syncs(sites)
         site = sites[0]
         # The search tries the state again with this repair, and then finds the other ones.
-        if names[1:]:
-            life = replace(life, synced=life.synced | {*names[1:]})
-            if not await self.adopt(self.varied(depth, life)) or depth >= len(self.last.lineage()):
+        if other_names := names[1:]:
+            life = replace(life, synced=life.synced | {*other_names})
+            still_fails = await self.adopt(self.varied(depth, life))
+            if not still_fails or depth >= len(self.last.lineage()):
                 return None
-        own = [one for one in lost if one.change.name == site.change.name]
-        if of_earlier_lives := [one for one in own if one.life is not crashed]:
+        alike = [other for other in lost if other.change.name == site.change.name]
+        if of_earlier_lives := [other for other in alike if other.life is not crashed]:
             earlier = of_earlier_lives[-1]
             before = self.last
             diagnosis = await self._of_earlier_life(depth, earlier)
             if diagnosis or earlier == site or self.last is not before:
                 return diagnosis
         if await self._has_place_for_sync(depth, site):
-            first = next(one for one in own if one.life is crashed)  # The last may be in flight.
+            # The advice names the first operation, because the last one may be in flight.
+            first = next(other for other in alike if other.life is crashed)
             return diagnoses.missing_sync(first, position)
         shows_later = after is not lineage[-1]
-        for first in dict.fromkeys((site, *(one for one in lost[:1] if one.life is crashed))):
-            kill = replace(life, state=CrashState(first.position), is_early=False)
+        oldest = lost[0]
+        kill_sites = [site, oldest] if oldest.life is crashed and oldest != site else [site]
+        for kill_site in kill_sites:
+            kill = replace(life, state=CrashState(kill_site.position), is_early=False)
             if await self.adopt(self.varied(depth, kill)):
                 return await self._of_kill(depth)
         if site.change.verb == "write":
@@ -159,16 +172,19 @@ class Examination(Reduction):
         life = lineage[-1].life
         place = crashed.node, crashed.log, crashed.in_log(life.state), life.synced
         fates = await self.servers.disk.fates(*place, is_early=life.is_early)
-        return [
-            Site(before, index - before.offset)
-            for before, after in pairwise(lineage)
-            for index in sorted(fates)
-            if fates[index] != "kept"
-            and 0 <= index - before.offset < before.position_of(after.life.state)
-        ]
+        undone = sorted(index for index, fate in fates.items() if fate != "kept")
+        sites: list[Site] = []
+        for before, after in pairwise(lineage):
+            crash_position = before.position_of(after.life.state)
+            positions = (index - before.offset for index in undone)
+            sites += [Site(before, at) for at in positions if 0 <= at < crash_position]
+        return sites
 
     async def _needed_syncs(self, depth: int, lost: list[Site]) -> list[str]:
-        """A least set of names of operations whose syncs remove the failure. Early ones stay."""
+        """Returns a least set of names of lost operations whose syncs remove the failure, or [].
+
+        Later names are left out first, so the early ones stay.
+        """
         life = self.last.lineage()[depth].life
         names = tuple(dict.fromkeys(site.change.name for site in lost))
 
@@ -188,29 +204,41 @@ class Examination(Reduction):
         change = site.change
         files = site.life.files
         if change.is_mapped:  # Its time is unknown. It has its sync if that was about to come.
-            rest = (at for at in range(site.position, len(files)) if not files[at].is_mapped)
-            following = next(rest, None)
-            is_in_sync = following is not None and files[following][1:3] == ("sync", change.path)
-            return not (is_in_sync and (following or 0) >= site.life.position_of(life.state))
+            unmapped = (at for at in range(site.position, len(files)) if not files[at].is_mapped)
+            following = next(unmapped, None)
+            if following is None:
+                return True
+            is_its_sync = files[following].verb == "sync" and files[following].path == change.path
+            was_about_to_sync = is_its_sync and following >= site.life.position_of(life.state)
+            return not was_about_to_sync
         state = _just_after(site, life.state)
         early = replace(life, state=state, synced=life.synced | {change.name}, is_early=True)
         return await self.passes(self.varied(depth, early))
 
     async def _of_earlier_life(self, depth: int, site: Site) -> Diagnosis | None:
-        """The lost operation came before a kill, which is needless if a power loss there fails."""
+        """Finds the cause if the lost operation at ``site`` came before an earlier kill.
+
+        If a power loss in the place of that kill fails too, that loss is examined. Otherwise a sync
+        at the next start is tried.
+        """
         lineage = self.last.lineage()
-        own = lineage.index(site.life) + 1
+        kill_depth = lineage.index(site.life) + 1
         life = lineage[depth].life
-        position = lineage[own].life.state.position
+        position = lineage[kill_depth].life.state.position
         states = (CrashState(position, UNSYNCED, "", variant) for variant in (0, 1))
         if await self.adopt(*(Case(site.life, (replace(life, state=state),)) for state in states)):
-            return await self._of_loss(own)
+            return await self._of_loss(kill_depth)
         repaired = replace(life, synced=life.synced | {left_over(site.change.name)})
         if await self.passes(self.varied(depth, repaired)):
             return diagnoses.missing_sync_in_recovery(site)
         return None
 
     async def _of_kill(self, depth: int) -> Diagnosis | None:
+        """Finds the event from which on a kill before the life at ``depth`` does harm.
+
+        That event is an answer that came too early, or a file operation that is not atomic with
+        later ones.
+        """
         lineage = self.last.lineage()
         if depth >= len(lineage):
             return None
@@ -220,37 +248,56 @@ class Examination(Reduction):
             return None
         position = crashed.position_of(life.state)
         shows_later = lineage[depth] is not self.last
-        moments = [
-            replace(life, state=CrashState(at), is_early=is_early)
-            for at in range(0 if crashed.parent else self.servers.first_position, position + 1)
-            for is_early in (True, False)
-            if not is_early or (not crashed.peers and crashed.answers_between(at, at))
-            if is_early or not (at == position and life.is_early)
-        ]
-        if (harmless := await self._last_harmless(depth, moments)) is None:
+        moments = self._kills_until(crashed, life)
+        harmless = await self._last_harmless(depth, moments)
+        if harmless is None:
             return None
         first = moments[harmless + 1].state.position
         if moments[harmless].state.position == first:
             return await self._of_early_answer(crashed, first)
         site = Site(crashed, first - 1)
-        names = crashed.neighbours(first)
-        if site.change.verb == "write" and names[0] == names[1]:
+        next_name, previous_name = crashed.neighbours(first)
+        if site.change.verb == "write" and next_name == previous_name:
             return diagnoses.incomplete_write(site, shows_later=shows_later)
         return diagnoses.not_atomic(site, await self._closing(depth, position))
 
+    def _kills_until(self, crashed: Timeline, life: Life) -> list[Life]:
+        """Returns ``life`` with a kill at each moment up to its own, in the order of time.
+
+        On a single server, a position at which a call has ended also gets a kill before that end.
+        """
+        first = 0 if crashed.parent else self.servers.first_position
+        last = crashed.position_of(life.state)
+        kills: list[Life] = []
+        for at in range(first, last + 1):
+            if not crashed.peers and crashed.answers_between(at, at):
+                kills.append(replace(life, state=CrashState(at), is_early=True))
+            is_after_own_kill = at == last and life.is_early
+            if not is_after_own_kill:
+                kills.append(replace(life, state=CrashState(at), is_early=False))
+        return kills
+
     async def _last_harmless(self, depth: int, moments: list[Life]) -> int | None:
-        """The index of a moment that passes, while the next one fails. The last one has failed."""
+        """Returns the index of a moment that passes while the next one fails, or None.
+
+        The last moment is known to fail. The search steps back until one passes, and then bisects.
+        """
         failing = top = len(moments) - 1
-        passing = None
+        passing: int | None = None
         while failing > 0 and (passing is None or passing + 1 < failing):
             if passing is None:
-                index = max(0, failing - (1 if top - failing < NEAR else top - failing))
+                distance = top - failing
+                stride = 1 if distance < NEAR else distance
+                index = max(0, failing - stride)
             else:
                 index = (passing + failing) // 2
             result = await self.trial(self.varied(depth, moments[index]))
             if result.failure and not is_violation(result):
                 return None
-            failing, passing = (index, passing) if result.failure else (failing, index)
+            if result.failure:
+                failing = index
+            else:
+                passing = index
         return passing
 
     async def _closing(self, depth: int, position: int) -> FileOperation | None:
@@ -263,9 +310,11 @@ class Examination(Reduction):
         return None
 
     async def _of_early_answer(self, crashed: Timeline, position: int) -> Diagnosis | None:
-        """A state lacks the mapped pages that were written back later, although a kill keeps them.
+        """Finds the cause if a kill at ``position`` is harmless only before the answers there.
 
-        So it stands for a power loss, which is examined where all pages have reached the disk.
+        A state lacks the mapped pages that were written back later, although a real kill keeps
+        them. With such pages it stands for a power loss, which is examined where all pages have
+        reached the disk.
         """
         later = crashed.files[position:]
         mapped = (at for at, change in enumerate(later, position) if change.is_mapped)

@@ -20,7 +20,10 @@ def crash(
     span_ns: tuple[int, int],
     proof: str,
 ) -> FaultRecord:
-    """The end of a life."""
+    """Returns the record of the crash that ends a life, numbered after the ``earlier`` crashes.
+
+    ``span_ns`` lasts from the crash to the start of the next life.
+    """
     number = 1 + sum(fault.kind == CRASH for fault in earlier)
     began_ns, ended_ns = span_ns
     return FaultRecord(
@@ -41,7 +44,7 @@ def crash(
 def absence(
     earlier: Sequence[FaultRecord], node: str, words: str, span_ns: tuple[int, int]
 ) -> FaultRecord:
-    """A time in which a node of a cluster is down, although its life continues."""
+    """Returns the record of a time in which one node is down, while the life continues."""
     number = 1 + max((int(fault.id[1:]) for fault in earlier if fault.kind != CRASH), default=0)
     began_ns, ended_ns = span_ns
     return FaultRecord(
@@ -60,7 +63,10 @@ def absence(
 
 
 def until(faults: Iterable[FaultRecord], cut_ns: int) -> Iterator[FaultRecord]:
-    """The faults before a crash. An absence ends there, because the crash takes its place."""
+    """Yields the faults before a crash at ``cut_ns``.
+
+    An absence that lasts beyond the crash is cut off there, because the crash takes its place.
+    """
     for fault in faults:
         if fault.kind == CRASH or (fault.ended_ns or 0) <= cut_ns:
             yield fault

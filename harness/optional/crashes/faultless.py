@@ -28,9 +28,10 @@ from harness.optional.crashes.timeline import (
 async def without_faults(
     servers: Servers, first: Timeline, last: Timeline
 ) -> tuple[Timeline, Diagnosis | None] | None:
-    """Makes the steps of all lives in one first life. Returns it if it has wrong data too.
+    """Makes the steps of all lives up to ``last`` in one life, without any crash or disk error.
 
-    Its cause is tested if the steps pass one at a time, or without one of the actions.
+    Returns None unless both have wrong data. Otherwise returns that one life and its cause. The
+    cause is None unless the steps pass one at a time, or without one of the actions.
     """
 
     async def in_one_life(steps: Sequence[str]) -> Timeline:
@@ -52,11 +53,15 @@ async def without_faults(
     for step in steps:
         serial += [WRITE] * AT_ONCE if step == TOGETHER else [step.removeprefix(BESIDE)]
     concurrent = [step for step in steps if step == TOGETHER or step.startswith(BESIDE)]
-    if concurrent and not (await in_one_life(serial)).failure:
-        step = concurrent[-1]
-        return failed, diagnoses.race("" if step == TOGETHER else step.removeprefix(BESIDE))
-    for action in reversed(dict.fromkeys(step for step in serial if step.endswith("()"))):
-        if not (await in_one_life([step for step in serial if step != action])).failure:
+    if concurrent:
+        one_at_a_time = await in_one_life(serial)
+        if not one_at_a_time.failure:
+            step = concurrent[-1]
+            return failed, diagnoses.race("" if step == TOGETHER else step.removeprefix(BESIDE))
+    actions = dict.fromkeys(step for step in serial if step.endswith("()"))
+    for action in reversed(actions):
+        without_action = await in_one_life([step for step in serial if step != action])
+        if not without_action.failure:
             return failed, diagnoses.harmful_action(action)
     return failed, None
 
@@ -65,7 +70,8 @@ def _calls(last: Timeline) -> list[str]:
     """The steps that have led to the end of a life, without starts and stops."""
     steps: list[tuple[int, str]] = []
     for lived in last.lineage():
-        steps = [step for step in steps if step[0] < lived.cut_ns] + lived.steps
+        before_crash = [(at_ns, step) for at_ns, step in steps if at_ns < lived.cut_ns]
+        steps = before_crash + lived.steps
     return [step for _, step in steps if step not in (START, LISTEN, STOP)]
 
 

@@ -32,6 +32,7 @@ class Filling:
     _names: set[str] = field(default_factory=set)
 
     def add(self, changes: Iterable[FileOperation]) -> None:
+        """Notes the kinds of file operations that have not appeared before."""
         for change in changes:
             if change.name not in self._names:
                 self._names.add(change.name)
@@ -40,7 +41,7 @@ class Filling:
 
     @property
     def is_done(self) -> bool:
-        """Before the first rotation, only the limit ends the writes."""
+        """Whether nothing new has followed a rotation for long, or the limit is reached."""
         is_quiet = self.has_rotated and self.writes - self.new_after >= QUIET_WRITES
         return is_quiet or self.writes >= MOST_WRITES
 

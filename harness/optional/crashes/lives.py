@@ -49,7 +49,8 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
     await kind(servers, timeline, patient=patient).run()
     violation = take_violation(servers, timeline)
     failure = timeline.failure
-    if violation and not (failure and failure.result.verdict is Verdict.INVALID):
+    has_violation = failure is not None and failure.result.verdict is Verdict.INVALID
+    if violation and not has_violation:
         timeline.failure = Failure(violation, is_certain=True)
     if not timeline.failure:
         for output in timeline.output:
@@ -59,12 +60,14 @@ async def carry_out(servers: Servers, timeline: Timeline, *, patient: bool) -> S
 
 async def save_logs(servers: Servers, timeline: Timeline) -> SavedLog:
     """Keeps the file operations of a life that has ended. Returns the victim's log."""
-    for node in (*(() if timeline.life.is_alone else timeline.peers), timeline.node):
+    peers = [] if timeline.life.is_alone else timeline.peers
+    for node in (*peers, timeline.node):
         asked_ns = timeline.now()
         offset = timeline.logs[node].offset
         saved = await servers.disk.save_log(node, timeline.log, offset)
         timeline.ended_ns = timeline.now()
         timeline.logs[node] = DiskLog(offset, renamed(saved.operations, servers.templates))
-        if not asked_ns <= saved.now_ns - timeline.origin_ns <= timeline.ended_ns:
+        disk_time_ns = saved.now_ns - timeline.origin_ns
+        if not asked_ns <= disk_time_ns <= timeline.ended_ns:
             raise EnvironmentFailure("crash:every needs a node with the clock of this machine")
     return saved

@@ -30,7 +30,10 @@ Proposals: TypeAlias = Iterator[Proposal[Case | MilderCrash]]
 
 
 def varied(last: Timeline, depth: int, life: Life, base: Timeline | None = None) -> Case:
-    """A failure with another life at a depth of its lineage. All earlier lives stay the same."""
+    """Returns the case that repeats the lives up to ``last``, but has ``life`` at ``depth``.
+
+    It branches off from ``base``, or else from the life before, so earlier lives are not repeated.
+    """
     lineage = last.lineage()
     later = (timeline.life for timeline in lineage[depth + 1 :])
     return Case(base or lineage[depth - 1], (life, *later))
@@ -50,6 +53,7 @@ def _restarts(last: Timeline) -> list[tuple[int, Timeline]]:
 
 
 def _without_errors(last: Timeline) -> Proposals:
+    """Proposes to omit each disk error, to replace it by a power loss, or to make it milder."""
     for depth, timeline in _restarts(last):
         life = timeline.life
         if not life.error:
@@ -62,7 +66,7 @@ def _without_errors(last: Timeline) -> Proposals:
 
 
 def _power_losses_for_error(last: Timeline, depth: int) -> Proposals:
-    """An error may only have ended the server."""
+    """Proposes power losses in the place of a disk error, which may only have ended the server."""
     lineage = last.lineage()
     hit = lineage[depth]
     position = hit.failed_position()
@@ -87,7 +91,7 @@ def _milder_crashes(last: Timeline, most: int) -> Proposals:
 def _without_first(last: Timeline) -> Proposals:
     """Cases in which the first crash is left out, or is the end of a complete life."""
     lineage = last.lineage()
-    depth = next((depth for depth, one in _restarts(last) if not one.life.is_plain), None)
+    depth = next((depth for depth, lived in _restarts(last) if not lived.life.is_plain), None)
     if depth is None or lineage[depth] is last:
         return
     parent, first, second = lineage[depth - 1 : depth + 2]
@@ -106,7 +110,11 @@ def _without_first(last: Timeline) -> Proposals:
 
 
 def _same_position(life: Timeline, state: CrashState, other: Timeline) -> int | None:
-    """The last position of another life that follows the same two operations as a state."""
+    """Returns the last position of ``other`` that follows the same two operations as ``state``.
+
+    ``state`` is one of ``life``. Without a match, the end stands for the end, and else None is
+    returned.
+    """
 
     def before(timeline: Timeline, position: int) -> list[str]:
         return [change.name for change in timeline.files[max(0, position - 2) : position]]

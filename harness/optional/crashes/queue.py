@@ -13,6 +13,8 @@ from harness.optional.crashes.timeline import FIRST_START
 
 MINOR = 4
 """The other families get this many times the time of a minor one."""
+_HALF_TURN = 0.5
+"""The delay of the groups with which another search begins."""
 
 
 class Queue:
@@ -47,29 +49,34 @@ class Queue:
         return group in self._turns
 
     def add(self, cases: Iterable[tuple[Group, Case]]) -> None:
+        """Queues cases. A hash assigns each new group to the search that takes it first."""
         own, searches = self._share
         for group, case in cases:
             self._cases.setdefault(group, []).append(case)
             self.visits[group.point] += 0
             self._has_rare |= group.is_rare
             if group not in self._turns:
-                self._turns[group] = 0 if crc32(ascii(group).encode()) % searches == own else 0.5
+                is_own = crc32(ascii(group).encode()) % searches == own
+                self._turns[group] = 0 if is_own else _HALF_TURN
 
     def take(self) -> tuple[Group, Case]:
         """The next case. A group's first one is its latest, because that has most data to lose."""
 
         def share(group: Group) -> tuple[float, ...]:
+            """Ranks first the half, and then the family, that has had the least time."""
             spent = self._spent[group.is_alone, group.family]
             return self._halves[group.is_alone], not group.is_alone, spent, not group.is_special
 
         def order(group: Group) -> tuple[float, ...]:
+            """Ranks the groups of a family by their turns, urgency and points."""
             visits, rarity = self.points.rank(group.point, self._taken[_place(group)])
             return self._turns[group], not group.is_urgent, visits, rarity
 
         least = min(map(share, self._cases))
         group = min((group for group in self._cases if share(group) == least), key=order)
         cases = self._cases[group]
-        case = cases.pop(-1 if self._turns[group] < 1 else self._rng.randrange(len(cases)))
+        is_first_turn = self._turns[group] < 1
+        case = cases.pop() if is_first_turn else cases.pop(self._rng.randrange(len(cases)))
         if not cases:
             del self._cases[group]
         self._turns[group] += 1

@@ -20,9 +20,8 @@ FEWEST = 3
 _UNLIKE_A_WORD = re.compile(r"[0-9].*[A-Za-z]|[a-z].*[A-Z]|_")
 
 
-def templates_of(changes: Iterable[FileOperation]) -> list[str]:
-    """Patterns such as ``snapshot-????????.tmp``."""
-    names = {change.path.rpartition("/")[2] for change in changes if change.verb == "create"}
+def _candidates(names: Iterable[str]) -> dict[str, dict[str, str]]:
+    """Returns each template that fits some names, with these names by the part that it hides."""
     parts = defaultdict[str, dict[str, str]](dict)
     for name in names:
         for width in (width for width in WIDTHS if width < len(name)):
@@ -33,6 +32,13 @@ def templates_of(changes: Iterable[FileOperation]) -> list[str]:
                 if part.replace("_", "a").isalnum():
                     ends = (end and pattern_of(end) for end in (before, after))
                     parts[("?" * width).join(ends)][part] = name
+    return parts
+
+
+def templates_of(changes: Iterable[FileOperation]) -> list[str]:
+    """Returns patterns such as ``snapshot-????????.tmp`` for created files with random names."""
+    names = {change.path.rpartition("/")[2] for change in changes if change.verb == "create"}
+    parts = _candidates(names)
     templates = []
     covered = set[str]()
     # Among many names, a few agree in some of their random letters.
@@ -49,7 +55,10 @@ def templates_of(changes: Iterable[FileOperation]) -> list[str]:
 
 
 def _are_random(names: dict[str, str]) -> bool:
-    """``names`` has a name for each part. Those that have one pattern need no template."""
+    """Returns whether the keys of ``names``, which are parts of their values, look random.
+
+    Names that already have one pattern do not count, because they need no template.
+    """
     if len(names) < FEWEST:
         return False
     patterns = {pattern_of(name) for name in names.values()}
@@ -66,10 +75,12 @@ def renamed(
     """The operations, with templates in their names."""
 
     def general(name: str) -> str:
-        return next((one for one in templates if fnmatchcase(name, one)), "")
+        """Returns the first template that fits one component of a path, or ""."""
+        return next((template for template in templates if fnmatchcase(name, template)), "")
 
     def with_template(change: FileOperation) -> FileOperation:
-        if not any(map(general, names := change.path.split("/"))):
+        names = change.path.split("/")
+        if not any(map(general, names)):
             return change
         pattern = "/".join(general(name) or pattern_of(name) for name in names)
         return change._replace(name=f"{change.verb} {pattern}")

@@ -53,6 +53,7 @@ class Reduction:
         return result
 
     def _is_new_timeout(self, result: Timeline) -> bool:
+        """Returns whether servers run without serving, and :attr:`last` has another symptom."""
         failure = result.failure
         if not failure or failure.exited or failure.result.checker != LIVENESS:
             return False
@@ -89,7 +90,7 @@ class Reduction:
         return self.last if case and await self.adopt(case) else None
 
     async def _case_of(self, crash: MilderCrash) -> Case | None:
-        """None if there are not as many milder crashes."""
+        """Returns the case with a milder crash, or None if no milder crash has that rank."""
         key = crash.failure, crash.depth
         if key not in self._milder_lives:
             self._milder_lives[key] = await self._milder(crash.failure.lineage()[crash.depth])
@@ -113,13 +114,15 @@ class Reduction:
         ]
 
     async def _harshness(self, timeline: Timeline, state: CrashState) -> _Harshness:
-        """Rates a crash before a life."""
+        """Rates how much ``state`` assumes as the crash before ``timeline``."""
         kinds = list(ASSUMPTIONS)
         if not state.file:
-            return _Harshness(state.kind != KILL, kinds.index(state.kind))
+            return _Harshness(
+                hits_all_files=state.kind != KILL, rank_of_kind=kinds.index(state.kind)
+            )
         is_truncation = state.kind == UNSYNCED and state.variant
         if not (state.kind == NAMES or is_truncation):
-            return _Harshness(False, kinds.index(state.kind))
+            return _Harshness(hits_all_files=False, rank_of_kind=kinds.index(state.kind))
         # A lost name or truncation takes along the later changes, and these may be the cause.
         parent = timeline.parent
         assert parent
@@ -127,7 +130,7 @@ class Reduction:
             parent.node, parent.log, parent.in_log(state), timeline.life.synced
         )
         lost = sum(fate != "kept" for fate in fates.values())
-        return _Harshness(False, kinds.index(NAMES), lost)
+        return _Harshness(hits_all_files=False, rank_of_kind=kinds.index(NAMES), lost_changes=lost)
 
 
 class _Harshness(NamedTuple):

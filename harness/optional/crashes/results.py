@@ -80,14 +80,15 @@ def store_search(
     findings = tally.listed()
     listed = list[dict[str, object]]()
     for number, (finding, states) in enumerate(findings, 1):
-        path = f"findings/{number}" if listed else ""
+        subfolder = f"findings/{number}" if listed else ""
         sentence = finding.failure.reason if finding.failure else ""
-        if path:
-            further = RunFolder(folder.path / path, replace(folder.meta, phases=()))
+        if subfolder:
+            further = RunFolder(folder.path / subfolder, replace(folder.meta, phases=()))
             with further.until_full(), closing(further):
                 further.nodes.mkdir(parents=True)
                 further.save_plan(runner.run.plan, folder.meta.functions)
-                _write(runner, finding, further, recorded := Recording())
+                recorded = Recording()
+                _write(runner, finding, further, recorded)
                 save_rehearsal(further.path, recorded.rehearsal)
                 further.finish(recorded.duration_ns)
                 sentence = judge(further, recorded).ending.sentence
@@ -96,8 +97,14 @@ def store_search(
                 continue
         worst = gravest([finding.failure] if finding.failure else [])
         listed.append(
-            {"cause": finding.cause.title, "sentence": sentence, "folder": path, "states": states}
-            | {"symptom": worst[1].kind if worst else "", "diagnosis": asdict(finding.cause)}
+            {
+                "cause": finding.cause.title,
+                "sentence": sentence,
+                "folder": subfolder,
+                "states": states,
+                "symptom": worst[1].kind if worst else "",
+                "diagnosis": asdict(finding.cause),
+            }
         )
     with folder.until_full():
         _write(runner, findings[0][0] if findings else runner.recording(), folder, done)
@@ -119,6 +126,7 @@ def store_search(
 
 
 def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording) -> None:
+    """Writes a timeline's events, logs and files to ``folder``, and its times to ``done``."""
     run = runner.run
     folder(LoadBegan(timeline.origin_ns, run.workload.model, run.checkers, runner.settings))
     folder(PhaseBegan(0, "faults"))
@@ -142,6 +150,7 @@ def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording
 
 
 def _write_log(home: Path, output: Sequence[Output], origin_ns: int) -> None:
+    """Writes a server's log, and the time of each part by the offset at which that part ends."""
     home.mkdir(exist_ok=True)
     parts = [part.text.encode() for part in output]
     replace_file(home / LOG, b"".join(parts))
@@ -150,22 +159,29 @@ def _write_log(home: Path, output: Sequence[Output], origin_ns: int) -> None:
     (home / "trace.jsonl").unlink(missing_ok=True)  # It mixes the lives of all cases.
 
 
+def _visited(tally: Tally) -> set[str]:
+    return {point for point, visits in tally.points.items() if visits > 0}
+
+
 def _progress(tally: Tally, *, is_cluster: bool) -> str:
+    """Returns a clause that says how many states and points the search has tried."""
     words = f"tried {tally.tried:,} of {counted(tally.states, 'crash state')}"
     if not tally.points:
         return words
-    words += f" at {len(+tally.points):,} of {counted(len(tally.points), 'point')}"
+    visited = _visited(tally)
+    words += f" at {len(visited):,} of {counted(len(tally.points), 'point')}"
     if not is_cluster:
         return f"{words}, {tally.errors:,} of them after a disk error"
     words += f", {tally.tried - tally.alone:,} of them with all nodes"
-    reached = len(tally.rare & (+tally.points).keys())
+    reached = len(tally.rare & visited)
     return f"{words}, and reached {reached:,} of {counted(len(tally.rare), 'point')} of catch-ups"
 
 
 def _shortfall(tally: Tally, *, is_cluster: bool) -> str:
     """What a search that the user has asked for must still do. Empty if it has done enough."""
     points = tally.rare if is_cluster else tally.points.keys()
-    if 2 * len(points & (+tally.points).keys()) < len(points):
+    reached = len(_visited(tally).intersection(points))
+    if 2 * reached < len(points):
         return f"reaches half of the points{' of catch-ups' if is_cluster else ''}"
     if tally.is_complete:
         return ""
@@ -178,7 +194,11 @@ def _shortfall(tally: Tally, *, is_cluster: bool) -> str:
 def _summary(
     tally: Tally, listed: Value, *, is_named: bool, is_cluster: bool = False
 ) -> CheckResult:
-    """A search that a suite has chosen need not reach most points, because later ones continue."""
+    """Returns the result of the whole search. ``listed`` has its findings.
+
+    ``is_named`` is whether the user has asked for the search. One that a suite has chosen need not
+    reach most points, because later searches continue.
+    """
     reason = _progress(tally, is_cluster=is_cluster)
     remarks = [*tally.remarks]
     undecided = len(tally.undecided)
@@ -210,8 +230,12 @@ def _summary(
         REMARK: " ".join(remarks),
     }
     doubts = _doubts(tally.doubtful) + ((tally.few_copies,) if tally.few_copies else ())
-    verdict = Verdict.UNKNOWN if doubt or doubts else Verdict.VALID
-    verdict = Verdict.INVALID if tally.findings else verdict
+    if tally.findings:
+        verdict = Verdict.INVALID
+    elif doubt or doubts:
+        verdict = Verdict.UNKNOWN
+    else:
+        verdict = Verdict.VALID
     description = "After any crash, the server starts, serves, and has all that it acknowledged."
     return CheckResult(
         CRASH_STATES, verdict, reason, figures=figures, description=description, doubts=doubts

@@ -28,7 +28,9 @@ class Risks:
             for position, (before, after) in enumerate(pairwise(timeline.files), 1)
             if before.verb in ("remove", "truncate", "rename") and _brings_back(before.path, after)
         }
+        """The positions between the loss of a file and the operation that brings it back."""
         writes = sorted((call.start, call.end or 0) for call in timeline.acknowledged())
+        # For each path with unsynced changes: the acknowledgement of the first write among them.
         acknowledged_ns: dict[tuple[bool, str], int] = {}
         for position, change in enumerate(timeline.files):
             at_ns = timeline.time_of(position)
@@ -37,10 +39,12 @@ class Risks:
             elif change.verb == "sync":
                 for of_names in (False, True):
                     acknowledged_ns.pop((of_names, change.path), None)
-            elif begun := bisect_right(writes, (at_ns,)):
+            elif begun_writes := bisect_right(writes, (at_ns,)):
                 of_names = change.verb in OF_FOLDERS
                 path = str(PurePosixPath(change.path).parent) if of_names else change.path
-                if (end_ns := writes[begun - 1][1]) > at_ns:
+                _, end_ns = writes[begun_writes - 1]
+                is_during_write = end_ns > at_ns
+                if is_during_write:
                     acknowledged_ns.setdefault((of_names, path), end_ns)
             crash_ns = timeline.time_of(position + 1)
             for (of_names, path), end_ns in acknowledged_ns.items():
@@ -52,6 +56,7 @@ class Risks:
         return {first for found in self._positions.values() for first in sorted(found)[:count]}
 
     def __contains__(self, state: CrashState) -> bool:
+        """Returns whether a state is a kill while a file is replaced, or loses files at risk."""
         if state.kind in (KILL, CUT_WRITE):
             return state.kind == KILL and state.position in self._gaps
         if state.file:

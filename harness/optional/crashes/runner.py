@@ -163,6 +163,7 @@ class Runner:
         return (ClusterSearch if servers.are_cluster else Search)(servers, first, self.share)
 
     async def _set_up(self, servers: Servers) -> None:
+        """Sets up the nodes while their disks record, and decides whether to use more cores."""
         run = self.run
         cluster = servers.cluster
         spec = self.run.plan.spec
@@ -180,7 +181,9 @@ class Runner:
             await disks.end_set_up(settled=True)
         if run.plan.runtime == "netns" and not (spec.compose or servers.are_cluster):
             self.script = start_script(run.target, cluster.place(servers.nodes[0]))
-        if self.share[1] > 1 and not self.share[0]:
+        own, searches = self.share
+        is_first_of_several = searches > 1 and own == 0
+        if is_first_of_several:
             shared = shared_by_options(spec, run.plan.runtime)
             if not shared and (spec.server or spec.plugins or spec.compose):
                 shared = await asyncio.to_thread(
@@ -193,6 +196,7 @@ class Runner:
                 self.share = 0, 1
 
     async def _report(self, report: Callable[[], None] | None) -> None:
+        """Keeps calling ``report``. Without one, it notes new findings and the progress."""
         known = set[str]()
         due_s = 0.0
         while True:
@@ -202,7 +206,8 @@ class Runner:
                 continue
             tally = self.tally()
             now_s = self.journal.now() / SECOND
-            for cause in sorted({one.cause.title for one in tally.findings.values()} - known):
+            causes = {finding.cause.title for finding in tally.findings.values()}
+            for cause in sorted(causes - known):
                 known.add(cause)
                 self.journal.note(f"Found: {cause}.")
             if tally.states and now_s >= due_s:
@@ -212,6 +217,10 @@ class Runner:
 
     @asynccontextmanager
     async def _on_other_cores(self, is_useful: bool) -> AsyncIterator[None]:
+        """Runs the other searches in worker processes during the block, and collects their tallies.
+
+        Only the first search starts them. At the end, a message on each pipe asks them to stop.
+        """
         own, searches = self.share
         if own or searches == 1 or not is_useful:
             yield
@@ -262,9 +271,9 @@ class Runner:
         for node in nodes:
             await servers.disk.record(node, data[node])
             servers.new_output(node)
-        calm_ns = min((fault.asked_ns for fault in then.faults), default=0)
-        calm = called_within(then.history.operations, [(0, calm_ns)])
-        servers.note_readers([read for read in calm if only_reads(read.call)])
+        first_fault_ns = min((fault.asked_ns for fault in then.faults), default=0)
+        before_faults = called_within(then.history.operations, [(0, first_fault_ns)])
+        servers.note_readers([read for read in before_faults if only_reads(read.call)])
         servers.skips_stale_reads = not is_only_stale(then.results)
         life = Life(CrashState(0), crash.steps, crash.error)
         timeline = Timeline(life, "replay", nodes, self.run.plan.spec.concurrency)
@@ -286,11 +295,15 @@ class Runner:
 
 
 def _search_in_worker(order: tuple[Plan, Path, tuple[int, int], float, Connection]) -> Tally:
+    """Makes one of the other searches, with its own seed and nodes, and returns its tally.
+
+    The connection carries its progress to the parent, which can also end the search through it.
+    """
     plan, folder, share, until, parent = order
     seed = derive(plan.spec.seed, f"search/{share[0]}").getrandbits(30)
     run = prepare_again(replace(plan, spec=replace(plan.spec, seed=seed)))
-    with TemporaryDirectory(dir=folder, ignore_cleanup_errors=True) as own, Alarm() as alarm:
-        runner = Runner(run, Path(own, "nodes"), Journal(), share, until)
+    with TemporaryDirectory(dir=folder, ignore_cleanup_errors=True) as own_folder, Alarm() as alarm:
+        runner = Runner(run, Path(own_folder, "nodes"), Journal(), share, until)
         runner.folder.mkdir()
 
         def report() -> None:

@@ -94,7 +94,8 @@ class Search:
         """
         servers = self.servers
         first = self.recording[0]
-        servers.first_position = begin = (await carry_out(servers, first, patient=True)).first
+        first_log = await carry_out(servers, first, patient=True)
+        servers.first_position = begin = first_log.first
         ready = first.ready_position()
         self._syncs = any(change.verb in ("sync", "writeback") for change in first.files[ready:])
         last = first
@@ -104,7 +105,8 @@ class Search:
             elif not (last.failure or (number and is_late())):
                 life = Life(CrashState(END), steps)
                 last = await live(servers, last, life, f"recording {number}", patient=True)
-                self.recording += [] if last.failure else [last]
+                if not last.failure:
+                    self.recording.append(last)
         lives = last.lineage()
         servers.templates = templates_of(change for life in lives for change in life.files)
         for lived in lives:
@@ -120,7 +122,7 @@ class Search:
                 await self._list(recorded, 0)
 
     def _is_too_slow(self) -> bool:
-        """Whether a suite's search would take many times its limit, at the cost of other runs."""
+        """Returns whether starts are too slow for a suite's search, and then sets the obstacle."""
         spec = self.servers.run.plan.spec
         start_s = min(self.servers.times_s[START], default=0)
         is_slow = "nemeses" not in spec.given and start_s * FEWEST_STARTS > spec.time_limit_s
@@ -129,9 +131,11 @@ class Search:
         return is_slow
 
     async def _can_return(self, ready: int) -> bool:
-        """Whether a state that has passed in the recording passes again.
+        """Returns whether a state that passed in the recording passes again, or sets an obstacle.
 
-        Otherwise the system remembers later writes, and each state would look like a violation.
+        Otherwise the system remembers later writes, and each state would look like a violation. It
+        is an obstacle too if no file operation follows the position ``ready``, at which the load
+        began.
         """
         if not await self._passes_again():
             self.tally.obstacle = DATA_OUTSIDE
@@ -144,6 +148,10 @@ class Search:
         return not (await self._try(case, patient=True)).failure
 
     async def _list(self, recorded: Timeline, since: int) -> None:
+        """Queues the crashes, errors and repetitions of a life, from position ``since`` on.
+
+        A long life adds only the groups that the queue has not had yet.
+        """
         steps = recorded.life.steps
         end = len(recorded.files)
         points = self._queue.points
@@ -155,9 +163,8 @@ class Search:
         cases = [*crashes, *with_errors(self._rng, recorded, parts)]
         for state in states:
             if lives := repetition(self._rng, recorded, state):
-                cases.append(
-                    (Group(recorded.point(state.position), KILL, "", 1), Case(recorded, lives))
-                )
+                repeated = Group(recorded.point(state.position), KILL, file="", interruptions=1)
+                cases.append((repeated, Case(recorded, lives)))
         if is_long:
             cases = [(group, case) for group, case in cases if group not in self._queue]
         self._add(cases)
@@ -165,6 +172,7 @@ class Search:
     def _crashes(
         self, timeline: Timeline, states: list[CrashState], before: Case
     ) -> Iterator[tuple[Group, Case]]:
+        """Yields a case for each state of ``timeline``. Each continues the case ``before``."""
         risks = Risks(timeline)
         for state in states:
             point = timeline.point(state.position)
@@ -192,6 +200,11 @@ class Search:
         return self._queue.take()
 
     async def _evaluate(self, group: Group, case: Case, last: Timeline) -> None:
+        """Counts a case that has ended with ``last``.
+
+        A failure is investigated. After a case with two lives that passes, its recovery gets
+        crashes too.
+        """
         lives = last.lineage()[len(case.base.lineage()) :]
         if last.failure:
             self._queue.postpone(group)
@@ -211,9 +224,9 @@ class Search:
 
     def _interrupt_again(self, group: Group, case: Case, life: Timeline) -> None:
         """Adds a second kill at the same point, after which the remains of both are there."""
-        same = [place for place in range(len(life.files)) if life.point(place) == group.point]
-        if same:
-            lives = case.lives[0], *after_crash(self._rng, CrashState(same[-1]))
+        same_point = [place for place in range(len(life.files)) if life.point(place) == group.point]
+        if same_point:
+            lives = case.lives[0], *after_crash(self._rng, CrashState(same_point[-1]))
             self._add([(group._replace(interruptions=2), Case(case.base, lives))])
 
     async def _list_recovery(self, case: Case, life: Timeline) -> None:
@@ -223,9 +236,10 @@ class Search:
             group = Group(life.point(position), KILL, "")
             return group not in self._queue and group.family != FIRST_START
 
-        for new in (
-            [*span] for are_new, span in groupby(range(len(life.files)), is_new) if are_new
-        ):
+        for are_new, span in groupby(range(len(life.files)), is_new):
+            if not are_new:
+                continue
+            new = [*span]
             states = await self.servers.states(life, new[0], new[-1] + 1)
             cases = self._crashes(life, states, Case(case.base, case.lives[:1]))
             self._add([(group, more) for group, more in cases if group not in self._queue])
@@ -251,21 +265,25 @@ class Search:
 
     def _without_known(self, crashed: Timeline, life: Life) -> Life:
         """A life with the repairs of all findings so far, so that these hide no other one."""
-        is_known = self._has_unfinished and crashed.ready_ns is None
-        if life.loses_power and (self.tally.only_kills or is_known):
+        is_unfinished_start = self._has_unfinished and crashed.ready_ns is None
+        if life.loses_power and (self.tally.only_kills or is_unfinished_start):
             return replace(life, state=CrashState(life.state.position))
         if not self._repairs:
             return life
         cut_ns = crashed.crash_time(life)
-        is_new = all((call.end or 0) >= cut_ns for call in crashed.acknowledged())
-        known = {name for name, only_new in self._repairs.items() if is_new or not only_new}
+        is_new_node = all((call.end or 0) >= cut_ns for call in crashed.acknowledged())
+        known = {name for name, only_new in self._repairs.items() if is_new_node or not only_new}
         return replace(life, synced=life.synced | known)
 
     @staticmethod
     def _before_added_sync(crashed: Timeline, life: Life) -> Life:
-        """A write can still be torn before its added sync. After that, nothing could be lost."""
+        """Moves a power loss that tears the last write to just before the sync that a repair adds.
+
+        A write can still be torn before that sync. After it, nothing could be lost.
+        """
         position = crashed.position_of(life.state)
-        (_, kind, file, _) = life.state
+        kind = life.state.kind
+        file = life.state.file
         if not (position and life.loses_power) or kind in (UNSYNCED, NAMES):
             return life
         last = crashed.files[position - 1]
@@ -277,25 +295,29 @@ class Search:
         return any(is_unfinished(finding.cause) for finding in self.tally.findings.values())
 
     async def _investigate(self, case: Case, last: Timeline) -> CheckResult | None:
-        """Counts a failure under its cause. Returns the result if the case has no verdict."""
+        """Counts a failure under its cause. Returns the result if the case has no verdict.
+
+        If the examination finds a new repair, the case is tried again with it, to find further
+        causes.
+        """
         assert last.failure
         is_settled = last.failure.is_certain or UNJUDGED in last.failure.result.figures
         if not (is_violation(last) or is_settled or self.tally.doubtful):
             last = await self._confirm(last)
         if not is_violation(last):
             return last.failure.result if last.failure else None
-        seen = signature(last)
-        repairs = dict(self._repairs)
-        if seen not in self._causes:
+        key = signature(last)
+        repairs_before = dict(self._repairs)
+        if key not in self._causes:
             found = await self._examine(last)
             if not isinstance(found, Diagnosis):
                 return found
-            self._causes[seen] = found.label
+            self._causes[key] = found.label
             self._examined[found.label].append(case)
-        self.tally.failed[self._causes[seen]] += 1
-        if self._repairs == repairs:
+        self.tally.failed[self._causes[key]] += 1
+        if self._repairs == repairs_before:
             return None
-        await self._join_repaired(self._causes.pop(seen))
+        await self._join_repaired(self._causes.pop(key))
         self._causes.clear()  # Whatever fails despite the new repair has another cause.
         again = await self._try(case)
         return await self._investigate(case, again) if is_violation(again) else None
@@ -320,6 +342,7 @@ class Search:
                 self._repairs = repairs
 
     async def _are_repaired(self, cases: list[Case]) -> bool:
+        """Returns whether each case has a power loss, and passes with the present repairs."""
         for case in cases:
             loses_power = any(life.loses_power for life in case.lives)
             if not loses_power or not _has_passed(await self._try(case)):
@@ -329,9 +352,10 @@ class Search:
     async def _examine(
         self, failed: Timeline, *, can_restart: bool = True
     ) -> Diagnosis | CheckResult | None:
-        """Finds the cause of a failure, and keeps it if it is new.
+        """Finds the cause of a failure, keeps it if it is new, and returns it.
 
-        If a patient life has no violation, returns its result if it has no verdict, or None.
+        If a patient life has no violation, returns None, or the result of that life if it has no
+        verdict.
         """
         self.demands.take(EXAMINATION, (failed.node,))
         try:
@@ -342,10 +366,16 @@ class Search:
     async def _prove_and_diagnose(
         self, failed: Timeline, *, can_restart: bool
     ) -> Diagnosis | CheckResult | None:
+        """Confirms an uncertain failure whose symptom is new, and then looks for its cause.
+
+        A confirmed failure is described first, so that it is reported even if the search is
+        stopped.
+        """
         assert failed.failure
         proof = failed if failed.failure.is_certain else None
         if not proof and (shown := symptom(failed.failure.result)) not in self._confirmed:
-            if not is_violation(proof := await self._confirm(failed)):
+            proof = await self._confirm(failed)
+            if not is_violation(proof):
                 return proof.failure.result if proof.failure else None
             self._confirmed.add(shown)
         # The trials reuse the logs of these lives, and the failure may not repeat.
@@ -359,11 +389,12 @@ class Search:
 
     @property
     def _known_syncs(self) -> set[str]:
-        found = (name for one in self.tally.findings.values() for name in one.cause.added_syncs)
+        findings = self.tally.findings.values()
+        found = (name for finding in findings for name in finding.cause.added_syncs)
         return {*self.servers.run.plan.added_syncs, *found}
 
     async def _known_cause(self, failed: Timeline) -> Diagnosis | None:
-        """Keeps a known missing sync from returning under another id."""
+        """Returns the cause if a known sync removes the failure, so that it gets no second id."""
         if not (known := self._known_syncs):
             return None
         examination = Examination(self.servers, failed, self._try)
@@ -373,10 +404,16 @@ class Search:
     async def _diagnose(
         self, failed: Timeline, fallback: Outline | None, *, can_restart: bool
     ) -> Diagnosis | CheckResult | None:
+        """Tries the steps without faults, and then repairs. Keeps and returns the cause.
+
+        ``fallback`` is the failure as it was confirmed earlier. It is kept if only it has a tested
+        cause, or if the reduced failure does not repeat.
+        """
         first_guess = self._guess(failed).key
         if can_restart and (found := await without_faults(self.servers, self.recording[0], failed)):
-            diagnosis = found[1] or self._guess(found[0])
-            return await self._keep(found[0], replace(diagnosis, guesses=(first_guess,)))
+            faultless, cause = found
+            diagnosis = cause or self._guess(faultless)
+            return await self._keep(faultless, replace(diagnosis, guesses=(first_guess,)))
         if not failed.parent:
             return await self._keep(failed, self._guess(failed))
         examination = Examination(self.servers, failed, self._try)
@@ -397,7 +434,8 @@ class Search:
         if not self.tally.is_new(diagnosis, last.failure.result):
             self._learn(diagnosis)
             return diagnosis
-        if is_violation(last := await self._confirm(last)):
+        last = await self._confirm(last)
+        if is_violation(last):
             return await self._keep(last, diagnosis if tested else self._guess(last))
         if not fallback:
             return last.failure.result if last.failure else None
@@ -421,7 +459,10 @@ class Search:
         return diagnosis
 
     async def _described(self, last: Timeline, diagnosis: Diagnosis) -> Outline:
-        """Only a missing sync gets the ``detail`` of an exit, as in the entries of 0.7.0."""
+        """Returns the outline of a finding.
+
+        Only a missing sync gets the ``detail`` of an exit, as in the entries of 0.7.0.
+        """
         outline = await described(self.servers, last, diagnosis)
         if not (diagnosis.repair and last.failure and last.failure.message):
             return outline
@@ -438,12 +479,13 @@ class Search:
         self._skip_known()
 
     def _skip_known(self) -> None:
+        """Removes the queued cases that could only repeat a finding, and counts them as skipped."""
         has_unfinished = self._has_unfinished
 
         def is_known(group: Group, case: Case) -> bool:
             if has_unfinished and group.family == FIRST_START:
                 return True
-            life = case.lives[-2:][0]
+            life = case.lives[-2] if len(case.lives) > 1 else case.lives[0]
             return self.tally.only_kills and life.loses_power and not case.lives[0].error
 
         before = len(self._queue)

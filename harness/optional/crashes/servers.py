@@ -112,6 +112,7 @@ class Servers:
         return max(*medians, self.slowest_return_s / 2)
 
     async def delay_syncs(self, *, on: bool) -> None:
+        """Makes the syncs of all disks slow, if :attr:`has_slow_syncs` allows it, or normal."""
         trouble = DiskTrouble(slow_ns=SLOW_SYNC_NS if on and self.has_slow_syncs else 0)
         if trouble != self._trouble:
             self._trouble = trouble

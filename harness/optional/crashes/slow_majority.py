@@ -61,6 +61,7 @@ class SlowMajority(ClusterSteps):
         self._has_labels = WorkloadTraits.of(self.workload).has_payloads
 
     async def _follow(self, step: str, *, is_near_end: bool) -> None:  # noqa: ARG002
+        """Makes one round for each node with slow syncs, then one with a pause, and then reads."""
         nodes = self.servers.nodes
         orders = [(*nodes[place:], *nodes[:place]) for place in range(len(nodes))]
         took_ns = {order: await self._round(order, self._with_slow_syncs) for order in orders}
@@ -73,7 +74,10 @@ class SlowMajority(ClusterSteps):
     async def _round(
         self, order: tuple[str, ...], hinder: Callable[[Sequence[str]], Awaitable[int]]
     ) -> float:
-        """Writes at the first node, and hinders the last ones. Returns the time of the answer."""
+        """Writes at the first node of ``order``, while ``hinder`` holds back the last ones.
+
+        Returns how long the acknowledged write took, in nanoseconds, or infinity if there was none.
+        """
         self.running = [*order]
         slow = order[(len(order) - 1) // 2 :]
         await self._take(WRITE)  # This connects the client.
@@ -83,15 +87,17 @@ class SlowMajority(ClusterSteps):
             paused_until_ns = await hinder(slow)
             await asyncio.sleep(QUIET_S)
             for write in self.timeline.acknowledged()[len(earlier) :]:
-                if write.end and not (
+                repeats_value = (
                     write.call.f in STORING and self._has_labels and write.call in earlier
-                ):
+                )
+                if write.end and not repeats_value:
                     is_paused = write.end < paused_until_ns
                     self.rounds.append(Round(write, slow, is_paused, self.timeline.now()))
                     return write.end - write.start
         return inf
 
     async def _with_slow_syncs(self, nodes: Sequence[str]) -> int:
+        """Writes while the syncs of these nodes are slow. Returns 0, because there is no pause."""
         disks = cast(DiskControl, self.servers.disk)
         for node in nodes:
             await disks.trouble(node, DiskTrouble(slow_ns=SLOW_SYNC_NS))
@@ -103,13 +109,16 @@ class SlowMajority(ClusterSteps):
         return 0
 
     async def _with_pause(self, nodes: Sequence[str]) -> int:
-        """Returns the end of the pause."""
+        """Writes while these nodes are paused. Returns when the pause ended."""
         self._pauses = nodes
         await self._take(WRITE)
         return self._resumed_ns
 
     async def _call(self, thread: int, call: Call, node: str, timeout_s: float) -> Completion:
-        """A pause begins only with a change, because a read would wait for its end."""
+        """Makes a call. If a pause is due, it lasts until the answer, at most ``PAUSE_S``.
+
+        A pause begins only with a change, because a read would wait for its end.
+        """
         if not self._pauses or only_reads(call):
             return await super()._call(thread, call, node, timeout_s)
         nodes = self._pauses

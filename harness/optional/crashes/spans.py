@@ -26,7 +26,7 @@ def with_following(timeline: Timeline, positions: Iterable[int]) -> set[int]:
 
 
 def of_news(timeline: Timeline, known: Container[str]) -> Iterator[Span]:
-    """Where a life first has a point that is not known, or first risks an acknowledged write."""
+    """Returns the first spans with an unknown point, or with an acknowledged write at risk."""
     by_point = _by_point(timeline, range(len(timeline.files) + 1))
     new = (positions[:OCCURRENCES] for point, positions in by_point.items() if point not in known)
     chosen = with_following(timeline, chain.from_iterable(new))
@@ -49,6 +49,7 @@ def _by_point(timeline: Timeline, positions: Iterable[int]) -> dict[str, list[in
 
 
 def _adjacent(positions: Iterable[int]) -> Iterator[Span]:
+    """Yields the first and last position of each run of consecutive positions."""
     for _, numbered in groupby(enumerate(sorted(positions)), lambda pair: pair[1] - pair[0]):
         run = [position for _, position in numbered]
         yield run[0], run[-1]

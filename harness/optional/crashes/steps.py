@@ -119,12 +119,19 @@ class Steps:
         return self.wait_s
 
     async def run(self) -> None:
+        """Makes the planned steps until one ends the life, and then kills the servers.
+
+        After a disk error the history is checked at the end, because the life may have ended before
+        a read.
+        """
         timeline = self.timeline
         planned = self.timeline.life.steps
         try:
             with suppress(Ended):
-                if not (timeline.life.is_alone or timeline.advance(self.workload)):
-                    self._end("", "the workload does not repeat its calls with the same seed")
+                if not timeline.life.is_alone:
+                    has_same_calls = timeline.advance(self.workload)
+                    if not has_same_calls:
+                        self._end("", "the workload does not repeat its calls with the same seed")
                 for number, step in enumerate(planned):
                     await self._follow(step, is_near_end=len(planned) - number <= SLOW_STEPS)
             # The servers die first, because they may save their data when their clients leave.
@@ -183,8 +190,13 @@ class Steps:
         elif step == STOP:
             await self._close_clients()
             await self.cluster.processes.stop(self.timeline.node, self.spec.operation_timeout_s)
-        elif not (step.startswith(BESIDE) and await self._act_beside(step.removeprefix(BESIDE))):
-            await self._act(step.removeprefix(BESIDE))  # Some systems refuse it during writes.
+        elif step.startswith(BESIDE):
+            action = step.removeprefix(BESIDE)
+            has_succeeded = await self._act_beside(action)
+            if not has_succeeded:  # Some systems refuse it during writes.
+                await self._act(action)
+        else:
+            await self._act(step)
 
     async def _fill(self) -> None:
         """Writes until no new file operations appear."""
@@ -246,7 +258,8 @@ class Steps:
 
     async def _close_clients(self) -> None:
         while self.clients:
-            await self.clients.popitem()[1][1].close()
+            _, (_, client) = self.clients.popitem()
+            await client.close()
 
     async def _gone(self) -> list[str]:
         """The nodes whose servers have exited."""
@@ -278,6 +291,7 @@ class Steps:
             timeline.ready_ns = timeline.now()
 
     async def _ready(self, nodes: Sequence[str], *, calls: bool) -> Sequence[str]:
+        """Waits until the server answers calls, or without ``calls`` only until it listens."""
         if not calls or (self.is_patient and self.spec.is_embedded):
             await self._listens(self.timeline.node, self.spec.recovery_timeout_s)
         if calls:
@@ -293,15 +307,17 @@ class Steps:
             await asyncio.sleep(POLL_S)
 
     def _unless_exit(self, test: Test) -> Test:
-        """A test that gives up when a server exits."""
+        """Wraps a test so that it is cancelled, and passes no node, as soon as a server exits."""
 
         async def watched(nodes: Sequence[str]) -> Sequence[str]:
             task = asyncio.ensure_future(test(nodes))
             try:
-                while not (await asyncio.wait([task], timeout=POLL_S + self._step_s() / 8))[0]:
+                while True:
+                    done, _ = await asyncio.wait([task], timeout=POLL_S + self._step_s() / 8)
+                    if done:
+                        return task.result()
                     if await self._gone():
                         return ()
-                return task.result()
             finally:
                 task.cancel()
                 await asyncio.gather(task, return_exceptions=True)
@@ -309,6 +325,7 @@ class Steps:
         return watched
 
     async def _act(self, step: str) -> bool:
+        """Makes an action at the node of the current step. Returns False if it is refused."""
         timeline = self.timeline
         began_ns = self.timeline.now()
         (node,) = timeline.subjects[len(timeline.steps) - 1]
@@ -321,7 +338,11 @@ class Steps:
         return True
 
     async def _write(self, threads: Sequence[int], *, insists: bool = True) -> None:
-        """Makes the workload's calls until a change has an answer."""
+        """Makes the workload's calls until a change has an answer. The threads take turns.
+
+        After a call without an answer, the next node is asked. The writes end there instead if
+        ``insists`` is false or the life has a disk error.
+        """
         began_ns = self.timeline.now()
         failures = 0
         for draw in range(DRAWS if insists else TURN * len(threads)):
@@ -347,6 +368,7 @@ class Steps:
             await asyncio.sleep(FAILURE_PAUSE_S + self._since_s(began_ns) / 4)
 
     async def _call(self, thread: int, call: Call, node: str, timeout_s: float) -> Completion:
+        """Makes a call with the thread's client for a node, which an unknown outcome closes."""
         if (thread, node) not in self.clients:
             process = self.timeline.new_process(thread)
             client = self.servers.run.client(self.cluster, node, process)
@@ -398,7 +420,7 @@ class Steps:
         if result.verdict is Verdict.UNKNOWN and (
             result.limit or gave_up or outdated_reads(timeline.operations)
         ):
-            timeline.failure = Failure(result, self.is_patient or bool(result.limit))
+            timeline.failure = Failure(result, is_certain=self.is_patient or bool(result.limit))
             raise Ended
 
     def _errors_of_reads(self) -> list[str | None]:
@@ -423,7 +445,7 @@ class Steps:
         results = run_checks(self.servers.checkers, evidence, Limits())
         worst, _ = gravest(results) or (max(results, key=lambda result: result.verdict), None)
         if worst.verdict is Verdict.INVALID and self._ends_life(worst):
-            self.timeline.failure = Failure(worst, self.is_patient or not may_lag)
+            self.timeline.failure = Failure(worst, is_certain=self.is_patient or not may_lag)
             raise Ended
         return worst
 
@@ -431,13 +453,20 @@ class Steps:
         return True
 
     async def _not_ready(self, failure: NodeFailure) -> NoReturn:
-        words = str(failure).partition("\n")[0].partition(": ")[2]
+        first_line, _, _ = str(failure).partition("\n")
+        _, _, words = first_line.partition(": ")
         # A client's set-up need not work after a part of it was done.
         await self._unserved("call", words, is_judged=self.timeline.ready_ns is not None)
 
     async def _unserved(
         self, kind: str, error: str | None, *, is_judged: bool = True, is_proof: bool = True
     ) -> NoReturn:
+        """Ends a life in which a ``kind`` of call still fails with ``error``.
+
+        A server that has exited is blamed first. Without ``is_judged``, the result is marked as
+        unjudged, as on an overloaded machine or with stuck clients. Without ``is_proof``, it is no
+        violation.
+        """
         for node in await self._gone():
             self._exited(node, await self._exit_of(node), findings.SERVER_CRASHED, "exited")
         timeline = self.timeline
@@ -454,7 +483,8 @@ class Steps:
         ):
             words = f"{words}, and {OVERLOADED}"
             is_judged = False
-        is_judged = is_judged and bool(self.wait_s and (timeline.began_ns or timeline.faults))
+        follows_fault = bool(timeline.began_ns or timeline.faults)
+        is_judged = is_judged and bool(self.wait_s) and follows_fault
         if is_judged and self.is_patient and not self.timeline.life.error:
             self.servers.patience = 1
             await self.servers.ask_fresh_clients(min(self.wait_s, QUESTION_S))
@@ -464,20 +494,27 @@ class Steps:
         if is_judged or timeline.life.error:
             self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_proof else "", words)
         result = CheckResult(LIVENESS, Verdict.UNKNOWN, words, figures={UNJUDGED: words})
-        timeline.failure = Failure(result, self.is_patient)
+        timeline.failure = Failure(result, is_certain=self.is_patient)
         raise Ended
 
     def _does_not_start(self, node: str, exited: Exited) -> NoReturn:
         self._exited(node, exited, findings.DOES_NOT_START_AGAIN, "exits before its first answer")
 
     def _exited(self, node: str, exited: Exited, kind: str, did: str) -> NoReturn:
-        """Ends the life. Without a disk error, a server that never starts is always a violation."""
+        """Ends the life after the exit of a server. ``did`` has the words for that exit.
+
+        A crash is always a violation. A server that does not start is one, unless the life has a
+        disk error.
+        """
         error = self.timeline.life.error
         # A failed sync also discards data, and a failed read of a mapped page causes SIGBUS.
         only_refused = error is not None and not error.name.startswith(("sync", "read"))
         is_cluster = self.servers.are_cluster
         setting = Setting(
-            error is not None, only_refused, was_disturbed=is_cluster, may_be_cut_off=is_cluster
+            was_hit=error is not None,
+            only_refused_writes=only_refused,
+            was_disturbed=is_cluster,
+            may_be_cut_off=is_cluster,
         )
         is_crash = kind_of(exited, setting) == CRASH
         words = f"{node} {did} {exited.message}"
@@ -502,5 +539,7 @@ class Steps:
             anomaly = exited.known_by(anomaly) if exited else anomaly
             result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,))
         quote = exited.line if exited and not self.timeline.life.error else ""
-        self.timeline.failure = Failure(result, self.is_patient, node, quote)
+        self.timeline.failure = Failure(
+            result, is_certain=self.is_patient, exited=node, message=quote
+        )
         raise Ended

@@ -35,7 +35,7 @@ def suspected_syncs(
             suspects.setdefault(diagnosis.key, diagnosis)
     if not suspects or any(span.has_synced for span in losses):
         return [*suspects.values()]
-    syncs = tuple(name for one in suspects.values() for name in one.added_syncs)
+    syncs = tuple(name for suspect in suspects.values() for name in suspect.added_syncs)
     return [replace(WITHOUT_SYNCS, added_syncs=syncs)]
 
 
@@ -48,7 +48,7 @@ def undone_before_exit(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
 
 
 def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[EffectSpan]:
-    """Those before a violation. Its own nodes come first, and then the latest ones."""
+    """Returns the power losses before a violation, those of its nodes first, then the latest."""
     spans = (span for fault in record.faults for span in fault.spans(Effect.POWER_LOST))
     return sorted(
         (span for span in spans if span.start_ns <= (anomaly.at_ns or inf)),

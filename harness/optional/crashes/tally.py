@@ -92,7 +92,7 @@ class Tally:
         return not known or _rank(diagnosis, failure) < _rank(known.cause, known.failure)
 
     def may_include(self, label: str, other: str) -> bool:
-        """Whether a finding can take the place of another one, if its repair removes that too.
+        """Returns whether finding ``label`` may replace ``other``, if its repair removes both.
 
         A missing sync keeps its place if it does more harm, or if it has the same id anyway.
         """
@@ -101,24 +101,33 @@ class Tally:
         if not (new and old):
             return False
         is_worse = _rank(old.cause, old.failure) < _rank(new.cause, new.failure)
-        return not old.cause.repair or not (is_worse or old.cause.key == new.cause.key)
+        keeps_its_place = old.cause.repair and (is_worse or old.cause.key == new.cause.key)
+        return not keeps_its_place
 
     def keep(self, finding: Outline) -> None:
         if self.is_new(finding.cause, finding.failure):
             self.findings[finding.cause.label] = finding
 
     def listed(self) -> list[tuple[Outline, int]]:
-        """The findings with their numbers of states, the worst first."""
-        ordered = sorted(self.findings.values(), key=lambda one: _rank(one.cause, one.failure))
-        listed = [(one, max(1, self.failed[one.cause.label])) for one in ordered]
-        starts = [(one, states) for one, states in listed if is_unfinished(one.cause)]
+        """Returns the findings with their numbers of states, the worst first.
+
+        All unfinished first starts become one finding, which comes last.
+        """
+        ordered = sorted(
+            self.findings.values(), key=lambda finding: _rank(finding.cause, finding.failure)
+        )
+        listed = [(finding, max(1, self.failed[finding.cause.label])) for finding in ordered]
+        starts = [(finding, states) for finding, states in listed if is_unfinished(finding.cause)]
         if not starts:
             return listed
-        example = starts[0][0]
+        example, _ = starts[0]
         cause = unfinished(example.cause)
         crash = example.crash and replace(example.crash, cause=cause.title, diagnosis=cause)
         start = replace(example, crash=crash, diagnosis=cause), sum(count for _, count in starts)
-        return [*(item for item in listed if not is_unfinished(item[0].cause)), start]
+        others = [
+            (finding, states) for finding, states in listed if not is_unfinished(finding.cause)
+        ]
+        return [*others, start]
 
 
 def is_unfinished(diagnosis: Diagnosis) -> bool:

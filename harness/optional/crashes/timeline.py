@@ -205,6 +205,7 @@ class Timeline(Journal):
         return child
 
     def _fault(self, child: Timeline, point: str) -> FaultRecord:
+        """Returns the record of the crash or shutdown after which ``child`` begins."""
         state = child.life.state
         victim = tuple[str, ...]((self.node,))
         words = f"SIGKILL at “{point}”"
@@ -231,7 +232,11 @@ class Timeline(Journal):
         )
 
     def freshness(self, at_ns: int) -> tuple[bool, int]:
-        """A guess of how much the node knew. Least if it was catching up, or had long been idle."""
+        """Returns a sort key that guesses how much the node knew at a moment.
+
+        A node that was catching up knew least. Otherwise the time of its last file operation
+        decides.
+        """
         position = self.position_at(at_ns)
         if not position:
             return False, 0
@@ -250,9 +255,13 @@ class Timeline(Journal):
             self._take(self.events)
 
     def _take(self, events: list[Event]) -> None:
+        """Replaces the events by these, and rebuilds the operations from them.
+
+        The processes of final reads get ordinary numbers, and later processes get higher ones.
+        """
         used = {event.process for event in events if isinstance(event, Invoke)}
-        last = max((process for process in used if process < FIRST_FINAL), default=-1)
-        self._generations = count(last // (self.threads + 1) + 1)
+        last_process = max((process for process in used if process < FIRST_FINAL), default=-1)
+        self._generations = count(last_process // (self.threads + 1) + 1)
         self._indexes = count(len(events))
         finals = sorted(process for process in used if process >= FIRST_FINAL)
         renamed = {process: self.new_process(self.threads) for process in finals}
@@ -273,7 +282,7 @@ class Timeline(Journal):
         return next(self._generations) * (self.threads + 1) + thread
 
     def advance(self, workload: Workload) -> bool:
-        """Brings a new workload to its state after these events. False if it makes other calls."""
+        """Replays these events on a new workload. Returns False if it then makes other calls."""
         calls: dict[int, Call] = {}
         finals: list[Call] = []
         for event in self.events:
@@ -327,7 +336,7 @@ class Timeline(Journal):
         return self.time_of(count - 1) + 1 if count else min(self.began_ns, self.time_of(0))
 
     def answers_between(self, first: int, last: int) -> bool:
-        """Whether a call has ended at one of these positions."""
+        """Returns whether a call has ended at any position from ``first`` through ``last``."""
         at_ns = attrgetter("at_ns")
         since = bisect_left(self.events, self._time_after(first), key=at_ns)
         until = bisect_left(self.events, self.time_of(last), key=at_ns)
@@ -356,6 +365,7 @@ class Timeline(Journal):
         return self._activity_at(self.time_of(position))
 
     def _activity_at(self, at_ns: int) -> str:
+        """Returns what the victim was doing, such as a recovery. It is empty for the load."""
         if self.ready_ns is None or at_ns < self.ready_ns:
             return FIRST_START
         index = self._step_index(at_ns)

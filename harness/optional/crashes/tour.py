@@ -50,6 +50,7 @@ class Tour(ClusterSteps):
         self._returned = ""
 
     async def _follow(self, step: str, *, is_near_end: bool) -> None:  # noqa: ARG002
+        """Makes the whole tour: writes and reads, and then each part for which there is time."""
         if not isinstance(self.target, HasLeader):
             self.servers.remarks.append("The client has no leader(), so chance chose who leaves.")
         for _ in range(FEW + self.spec.min_operations // 5):
@@ -96,6 +97,7 @@ class Tour(ClusterSteps):
         self._end("", doubt)
 
     async def _serves_without(self, absent: str, limit_s: float) -> bool:
+        """Returns whether the others take a write in time while one node is briefly away."""
         await self._leave([absent])
         self._begin(WRITE)
         has_served = False
@@ -109,15 +111,17 @@ class Tour(ClusterSteps):
         return has_served
 
     async def _takes_write(self, node: str, limit_s: float) -> bool:
-        """Makes the workload's calls up to the first change, or the first one without an answer."""
+        """Returns whether a node answers all of the workload's calls through the next change."""
         timeout_s = min(limit_s, self.spec.operation_timeout_s)
         for draw in range(DRAWS):
             thread = (1 + draw // TURN) % self.spec.concurrency
             if (call := self.workload.next(thread)) is None:
                 break
             done = await self._call(thread, call, node, timeout_s)
-            if not (is_served := is_answer(done.outcome, done.error)) or not only_reads(call):
-                return is_served
+            if not is_answer(done.outcome, done.error):
+                return False
+            if not only_reads(call):
+                return True
         return False
 
     async def _miss_many(self) -> None:
@@ -165,7 +169,9 @@ class Tour(ClusterSteps):
         _, first, *_ = await self._by_role()
         await self._leave([first])
         await self._write_a_few()
-        others = (await self._by_role())[1:][: len(self.servers.nodes) - self._majority]
+        followers = (await self._by_role())[1:]
+        minority = len(self.servers.nodes) - self._majority
+        others = followers[:minority]
         await self._leave(others)
         await self._return([first], NEEDED)
         await self._return(others, SHORT_CATCH_UP)
@@ -199,7 +205,10 @@ class Tour(ClusterSteps):
         self._keep_output()
 
     async def _return(self, nodes: Sequence[str], step: str) -> None:
-        """The first writes belong to the step, because a server may finish its work only then."""
+        """Starts absent nodes as one ``step``, and writes. May raise :class:`Stalled`.
+
+        The first writes belong to the step, because a server may finish its work only then.
+        """
         self._begin(step, tuple(nodes))
         self._returned = nodes[0]
         if {*nodes} == {*self.away}:
@@ -223,7 +232,8 @@ def _lag_words(needed: Collection[str], spare: Collection[str], *, are_followers
 
     Empty if it needs all nodes, or only one that may be its primary.
     """
-    if not spare or len(needed) < (1 if are_followers else 2):
+    possible_primaries = 0 if are_followers else 1
+    if not spare or len(needed) <= possible_primaries:
         return ""
     suspects = " or ".join(sorted(spare))
     return (
