@@ -47,7 +47,8 @@ def has(digest: str) -> bool:
 
 def keep(content: bytes) -> str:
     """Stores a file, and returns its digest."""
-    path = path_of(digest := digest_of(content))
+    digest = digest_of(content)
+    path = path_of(digest)
     if not path.exists() or path.stat().st_size != len(content):
         write(path, content)
     return digest

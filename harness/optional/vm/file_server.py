@@ -29,7 +29,8 @@ class FileServer:
         """The answers in ``recorded`` replace today's answers."""
         self.inputs = {**inputs}
         self._recorded = recorded
-        self._paths = {_inode(it): it for it in ("/", *(it.partition(" ")[2] for it in inputs))}
+        asked = (question.partition(" ")[2] for question in inputs)
+        self._paths = {_inode(path): path for path in ("/", *asked)}
 
     def answer(self, request: bytes, /) -> bytes:
         """The reply to a request. It is empty if the kernel expects none."""
@@ -41,21 +42,24 @@ class FileServer:
         return struct.pack("<IiQ", 16 + len(body), -error, unique) + body
 
     def _reply(self, opcode: int, path: str, body: bytes) -> bytes | int:
+        """Returns the body of the reply to a request about ``path``, or an error number."""
         match opcode:
             case Op.INIT:
                 return struct.pack("<4I4xI40x", 7, 31, _READ_AHEAD, _CACHE_LINKS, 4096)
             case Op.LOOKUP:
                 path = posixpath.join(path, os.fsdecode(body.rstrip(b"\0")))
-                self._paths[inode := _inode(path)] = path
+                inode = _inode(path)
+                self._paths[inode] = path
                 found = self._attributes(path)  # With inode 0, the kernel remembers the absence.
                 return struct.pack("<Q8xQQ8x88s", inode if found else 0, _FOREVER, _FOREVER, found)
             case Op.GETATTR:
                 return struct.pack("<Q8x88s", _FOREVER, self._attributes(path))
             case Op.READLINK:
-                return os.fsencode(self._ask(ENTRY, path).split(" ", 2)[2])
+                return os.fsencode(self._ask(ENTRY, path).split(" ", 2)[2])  # the link's target
             case Op.READ | Op.READDIR:
                 offset, size = struct.unpack_from("<8xQI", body)
-                if not (answer := self._ask(CONTENT if opcode == Op.READ else LISTING, path)):
+                answer = self._ask(CONTENT if opcode == Op.READ else LISTING, path)
+                if not answer:
                     return errno.EACCES
                 if opcode == Op.READDIR:
                     return _folder_entries(path, answer, offset, size)
@@ -67,17 +71,21 @@ class FileServer:
         return errno.ENOTTY if opcode == Op.IOCTL else errno.ENOSYS
 
     def _ask(self, kind: str, path: str) -> str:
+        """Returns the answer about a file, and keeps it. A recorded answer comes before today's."""
         if (question := f"{kind} {path}") not in self.inputs:
             known = self._recorded.get(question)
             self.inputs[question] = look(question) if known is None else known
         return self.inputs[question]
 
     def _attributes(self, path: str) -> bytes:
+        """Returns the ``struct fuse_attr`` of a file. It is empty if there is no such file."""
         if not (entry := self._ask(ENTRY, path)):
             return b""
         mode, size, _ = entry.split(" ", 2)
-        sizes = int(size), -(-int(size) // 512)
-        return struct.pack("<6Q12x2I", _inode(path), *sizes, *[MODIFIED] * 3, int(mode, 8), 1)
+        blocks = -(-int(size) // 512)
+        times = MODIFIED, MODIFIED, MODIFIED
+        links = 1
+        return struct.pack("<6Q12x2I", _inode(path), int(size), blocks, *times, int(mode, 8), links)
 
 
 def _inode(path: str) -> int:
@@ -85,6 +93,7 @@ def _inode(path: str) -> int:
 
 
 def _folder_entries(folder: str, listing: str, offset: int, size: int) -> bytes:
+    """Returns a ``struct fuse_dirent`` for each name from ``offset`` on that fits into ``size``."""
     found = b""
     for number, line in enumerate(listing.split("/")[offset:], offset + 1):
         kind = int(line[0], 16)

@@ -94,13 +94,16 @@ class Guest:
         self._finish()
 
     def _prepare(self) -> PreparedRun:
+        """Gets the set-up and the secrets from the host, and returns the run without its load."""
         set_up = parse(self._input(SET_UP), SetUp, SET_UP)
         os.environ.update({**set_up.environment, **json.loads(self._ask(Report(wants=SECRETS)))})
         os.chdir(set_up.folder)
         self._plan = plan = set_up.plan
         project = set_up.project
         self._services = project.services if project else {}
-        others = [f"services/{it}.log" for it in self._services if it not in plan.nodes]
+        others = [
+            f"services/{service}.log" for service in self._services if service not in plan.nodes
+        ]
         self._mirror = Mirror(FOLDER, [*_GROWING, *self._of_nodes(*KEEP), *others])
         self._system = System(replace(plan.spec, runtime="auto"))
         runtime = ExportedRuntime(project) if project else NetnsRuntime()
@@ -117,6 +120,7 @@ class Guest:
         return [f"{layout.NODES}/{node}/{name}" for node in self._plan.nodes for name in names]
 
     def _with_load(self) -> PreparedRun:
+        """Gets the whole plan when the servers are ready, sets the seeds, and returns the run."""
         self._report()
         self._plan = plan = parse(self._input(PLAN), Plan, PLAN)
         init.seed_kernel(plan.spec.seed)
@@ -132,6 +136,7 @@ class Guest:
         return self._host.ask(pickle.dumps(report))
 
     def _input(self, name: str) -> bytes:
+        """Announces an input, so that the host can take a snapshot, and then gets it."""
         gc.freeze()  # Later collections are shorter.
         for _ in range(LEAD_TICKS):
             self._ask(Report(soon=name))
@@ -147,17 +152,20 @@ class Guest:
         return answer
 
     async def _tick(self) -> None:
+        """Asks the host for an order at each tick. Only some ticks also send events and files."""
         for number in count():
             await asyncio.sleep((TICK_NS - max(0, self._now()) % TICK_NS) / SECOND)
             is_short = number % TICKS_PER_REPORT
             self._obey(self._ask(Report(self._now())) if is_short else self._report())
 
     def _obey(self, answer: bytes) -> None:
+        """Carries out the order in the host's answer, if there is one and the load has begun."""
         if not answer or (load := self._load) is None:
             return
         order = parse(answer, Order, "order")
         results = LiveResults(load.injector.journal, self._plan.spec.keep_going)
-        if order.ends_load or (order.found and results.take(order.found)):
+        must_end = order.ends_load or (order.found and results.take(order.found))
+        if must_end:
             load.end()
         if order.seed is not None:
             init.seed_kernel(order.seed)
@@ -166,6 +174,7 @@ class Guest:
             self._tasks.create_task(self._execute(order, load))
 
     async def _execute(self, order: Order, load: Load) -> None:
+        """Runs the command of an order on each of its nodes, and then ends the run."""
         cluster = load.injector.cluster
         states = await asyncio.gather(*map(cluster.processes.state, order.nodes))
         if threads := ClusterTraits.of(cluster).threads:  # A debugger must be the only tracer.
@@ -176,10 +185,13 @@ class Guest:
         self._finish()
 
     def _finish(self) -> None:
+        """Sends the remaining events and files to the host, and then the last report."""
         self._folder.close()
         self._ask(Report(events=self._events))
-        last = ["crash.txt", *(f"nodes/*/{it}" for it in _AT_THE_END)]
-        names = [str(it.relative_to(FOLDER)) for name in last for it in FOLDER.glob(name)]
+        patterns = ["crash.txt", *(f"nodes/*/{name}" for name in _AT_THE_END)]
+        names = [
+            str(path.relative_to(FOLDER)) for pattern in patterns for path in FOLDER.glob(pattern)
+        ]
         for mirror in (self._mirror, Mirror(FOLDER, names)):
             while files := mirror.news():
                 self._ask(Report(files=files))

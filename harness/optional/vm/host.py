@@ -69,6 +69,15 @@ class _Host:
     """The host's side of one run.
 
     A place for a snapshot is the name of the input that follows it, or a time of the load.
+
+    Attributes:
+        at_ns: the guest's time since the load began. It is negative before.
+        _new: the orders that a repetition adds. They replace the recorded ones from then on.
+        _orders, _given: the orders that the guest has yet to get, and those that it has got.
+        _events: the events before the load, which a snapshot keeps.
+        _soon: the input that the guest is about to ask for.
+        _stale: a changed file because of which a snapshot did not fit.
+        _shown: when the progress was last shown, on the monotonic clock.
     """
 
     def __init__(self, run: PreparedRun, folder: Path, observer: Subscriber) -> None:
@@ -83,7 +92,11 @@ class _Host:
             self._recipe = Recipe.of(run)
             if model := judged_live(run.workload, run.checkers):
                 self._live = InlineLiveChecker(model, True, isolation_level(run.checkers))
-        old = (it for it in self._recipe.orders if all(it.at_ns < new.at_ns for new in self._new))
+        old = (
+            order
+            for order in self._recipe.orders
+            if all(order.at_ns < new.at_ns for new in self._new)
+        )
         self._orders = deque((*old, *self._new))
         self._given: list[Order] = []
         self._files = FileServer({}, self._recipe.inputs)
@@ -119,13 +132,17 @@ class _Host:
         return replace(self._recipe, orders=(*self._given,), inputs=read, outputs=outputs)
 
     def _keys(self) -> dict[str | int, str]:
+        """Returns the key of the snapshot at each place, in the order of the run.
+
+        A key covers all earlier inputs. The load has places only before the first new order.
+        """
         recipe = self._recipe
         lead_ns = LEAD_TICKS * TICK_NS
         booted = key_of(snapshots.hardware(), recipe.qemu, recipe.boot, recipe.start)
         ready = key_of(booted, recipe.set_up, recipe.secrets)
         loaded = key_of(ready, recipe.plan, recipe.orders)
         times = range(lead_ns, self._new[0].at_ns - lead_ns, lead_ns) if self._new else ()
-        return {SET_UP: booted, PLAN: ready, **{it: key_of(loaded, it) for it in times}}
+        return {SET_UP: booted, PLAN: ready, **{at_ns: key_of(loaded, at_ns) for at_ns in times}}
 
     def _restore(self, keys: Mapping[str | int, str]) -> tuple[IO[bytes] | None, list[str | int]]:
         """Returns the latest snapshot that fits, and the places after it."""
@@ -147,25 +164,35 @@ class _Host:
         return file, missing
 
     def _fits(self, state: HostState) -> bool:
+        """Returns whether a snapshot has the files of this run, and precedes its new orders.
+
+        A repetition compares with the recorded files. A new run compares with today's.
+        """
         if recorded := self._recipe.inputs:
-            is_early = all(state.at_ns < it.at_ns for it in self._new)
+            is_early = all(state.at_ns < order.at_ns for order in self._new)
             return is_early and state.inputs.items() <= recorded.items()
         changed = inputs.changed(state.inputs)
         self._stale = self._stale or "".join(changed[:1])
         return not changed
 
     def _save_at(self, place: str | int, key: str) -> None:
+        """Lets the guest run up to a place, and stores a snapshot there.
+
+        It stores none if the guest has ended, passed that input, or got a new order before it
+        paused.
+        """
+
         def is_there() -> bool:
             return self._soon == place if isinstance(place, str) else self.at_ns >= place
 
         while not (is_there() or self._done):
             self._serve()
         self._machine.pause()
-        is_changed = any(it in self._given for it in self._new)
+        is_changed = any(order in self._given for order in self._new)
         if is_there() and not (is_changed or self._done):
-            paths = (it for it in self._folder.rglob("*") if it.is_file())
-            names = {str(it.relative_to(self._folder)) for it in paths} - {layout.PLAN}
-            files = [(it, 0, (self._folder / it).read_bytes()) for it in names]
+            paths = (path for path in self._folder.rglob("*") if path.is_file())
+            names = {str(path.relative_to(self._folder)) for path in paths} - {layout.PLAN}
+            files = [(name, 0, (self._folder / name).read_bytes()) for name in names]
             state = HostState(self._files.inputs, self.at_ns, files, self._events)
             snapshots.save(key, state, self._machine)
         self._machine.resume()
@@ -190,6 +217,10 @@ class _Host:
         return "step 1 of 3: Linux starts (all steps take one or two minutes on an idle core)"
 
     def _answer(self, message: bytes) -> bytes:
+        """Takes a report, and returns the input that the guest wants, a due order, or nothing.
+
+        An empty message comes from the guest's first process, which gets the command to start.
+        """
         recipe = self._recipe
         if not message:
             return os.fsencode("\0".join(recipe.start))
@@ -202,7 +233,7 @@ class _Host:
         self._take(report)
         if report.wants:
             self._has_booted = True
-            secrets = json.dumps({it: os.environ[it] for it in recipe.secrets})
+            secrets = json.dumps({name: os.environ[name] for name in recipe.secrets})
             known = {SET_UP: recipe.set_up, SECRETS: secrets, PLAN: recipe.plan}
             return known[report.wants].encode()
         if self._orders and self._orders[0].at_ns <= report.at_ns:
@@ -211,6 +242,7 @@ class _Host:
         return b""
 
     def _take(self, report: Report) -> None:
+        """Stores a report's files, and passes on its events. A live violation becomes an order."""
         if report.files:
             with delayed(signal.SIGINT, signal.SIGTERM):
                 mirror.apply(self._folder, report.files)

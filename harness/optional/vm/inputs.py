@@ -49,7 +49,7 @@ def look(question: str) -> str:
 
 def changed(inputs: Mapping[str, str]) -> list[str]:
     """The paths for which an answer is different today."""
-    found = (it for it, answer in inputs.items() if look(it) != answer)
+    found = (question for question, answer in inputs.items() if look(question) != answer)
     return [*dict.fromkeys(map(path_in, sorted(found)))]
 
 
@@ -61,10 +61,18 @@ def path_in(question: str) -> str:
 
 def cached(inputs: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """The questions whose answers are in the cache, each with its digest."""
-    return ((it, answer) for it, answer in inputs.items() if answer and it.startswith(CONTENT))
+    return (
+        (question, answer)
+        for question, answer in inputs.items()
+        if answer and question.startswith(CONTENT)
+    )
 
 
 def _entry(path: Path) -> str:
+    """Returns the answer to :data:`ENTRY`. It is empty unless the guest can see such a file.
+
+    Every folder seems to have a ``__pycache__``, whose files :func:`_content` provides.
+    """
     if path.parent.name == _COMPILED:
         return f"100644 {len(_content(path))} "
     if path.name == _COMPILED:
@@ -72,7 +80,8 @@ def _entry(path: Path) -> str:
     if str(path) in OF_THE_GUEST or not os.path.lexists(path):
         return ""
     found = path.lstat()
-    if stat.S_ISDIR(mode := found.st_mode):
+    mode = found.st_mode
+    if stat.S_ISDIR(mode):
         return f"{mode | 0o555:o} 0 "
     if stat.S_ISLNK(mode):
         return f"{mode:o} {found.st_size} {os.readlink(path)}"  # noqa: PTH115  # Path would tidy it.
@@ -80,18 +89,22 @@ def _entry(path: Path) -> str:
 
 
 def _listing(folder: Path) -> str:
-    found = "4./4.."
+    """Returns the answer to :data:`LISTING`, without compiled files and folders of runs."""
+    found = "4./4.."  # The type 4 is a folder.
     if folder.name == _COMPILED:
         return found
     for path in sorted(folder.iterdir()):
         # Otherwise a run would change the inputs of the next one.
         is_output = path.name == _COMPILED or os.path.lexists(path / "latest/plan.json")
         if not is_output and (entry := _entry(path)):
-            found += f"/{int(entry.split()[0], 8) >> 12:x}{path.name}"
+            mode = int(entry.split()[0], 8)
+            file_type = mode >> 12
+            found += f"/{file_type:x}{path.name}"
     return found
 
 
 def _content(path: Path) -> bytes:
+    """Returns a file as the guest sees it. A ``.pyc`` of this Python comes from its source."""
     if path.parent.name != _COMPILED:
         return path.read_bytes()
     source = _source(path)
@@ -99,8 +112,11 @@ def _content(path: Path) -> bytes:
         return compiled(source)
     # The file of another Python stays valid only if it names the time that its source has here.
     content = path.read_bytes()
-    is_current = content[4:12] == _stamp(int(source.stat().st_mtime))
-    return content[:4] + _stamp(MODIFIED) + content[12:] if is_current else content
+    magic = content[:4]
+    stamp = content[4:12]
+    rest = content[12:]
+    is_current = stamp == _stamp(int(source.stat().st_mtime))
+    return magic + _stamp(MODIFIED) + rest if is_current else content
 
 
 def _source(compiled: Path) -> Path:
@@ -108,6 +124,7 @@ def _source(compiled: Path) -> Path:
 
 
 def _stamp(seconds: int) -> bytes:
+    """Returns the flags and the time of the source, as in the header of a ``.pyc`` file."""
     return bytes(4) + (seconds % 2**32).to_bytes(4, "little")
 
 

@@ -20,6 +20,8 @@ KERNEL = "debian:linux@6.1"
 MIRROR = "https://deb.debian.org/debian"
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 NEEDS_KMOD = "kmod is missing (Debian: apt-get install kmod)"
+_AR_HEADER_BYTES = 60
+"""The header of a member of an ``ar`` archive. It begins with the member's name."""
 
 
 def modules() -> Path | None:
@@ -41,9 +43,11 @@ def get_kernel() -> Path:
     try:
         folder.parent.mkdir(parents=True, exist_ok=True)
         with TemporaryDirectory(dir=folder.parent, prefix=f"{folder.name}.") as scratch:
-            _unpack(_download(), root := Path(scratch, "installed"))
+            root = Path(scratch, "installed")
+            _unpack(_download(), root)
             (release,) = root.glob("lib/modules/*")
-            if (done := run([depmod, "--basedir", str(root), release.name])).returncode:
+            done = run([depmod, "--basedir", str(root), release.name])
+            if done.returncode:
                 raise ValueError(done.stderr.strip())
             if not folder.is_dir():  # another process may have been faster
                 root.rename(folder)
@@ -69,6 +73,7 @@ def _download() -> bytes:
 
 
 def _package(mirror: str) -> bytes:
+    """Downloads the package of Debian's current cloud kernel, and checks its checksum."""
     from urllib.request import urlopen  # slow to load
 
     def fetch(path: str) -> bytes:
@@ -90,8 +95,11 @@ def _package(mirror: str) -> bytes:
 
 
 def _unpack(package: bytes, folder: Path) -> None:
-    """A Debian package is an archive of ``ar``, whose last member has the files."""
-    data = package[package.index(b"data.tar.xz") + 60 :]
+    """Extracts the kernel and its modules from a Debian package.
+
+    The package is an archive of ``ar``, whose last member has the files.
+    """
+    data = package[package.index(b"data.tar.xz") + _AR_HEADER_BYTES :]
     with tarfile.open(fileobj=io.BytesIO(data), mode="r:xz") as archive:
         for member in archive:
             is_needed = member.name.startswith(("./boot/vmlinuz", "./lib/modules/"))

@@ -63,14 +63,15 @@ class Machine:
         self._answers = answers
         self._console = stack.enter_context(TemporaryFile("a+b"))  # noqa: SIM115
         self._silent_s = 0.0
-        self._state = [memfd_create(it) for it in ("mailboxes", "memory", "devices")]
-        for file, size in zip(
-            self._state, (init.SHARED_BYTES, boot.memory_mb << 20, 0), strict=True
-        ):
+        sizes = {"mailboxes": init.SHARED_BYTES, "memory": boot.memory_mb << 20, "devices": 0}
+        self._state = [memfd_create(name) for name in sizes]
+        """The descriptors of the files that make up a snapshot."""
+        for file, size in zip(self._state, sizes.values(), strict=True):
             stack.callback(os.close, file)
             os.ftruncate(file, size)
-        self._memory = stack.enter_context(mmap.mmap(self._state[0], 0))
-        self._devices = f"/proc/self/fd/{self._state[-1]}"
+        mailboxes, _, devices = self._state
+        self._memory = stack.enter_context(mmap.mmap(mailboxes, 0))
+        self._devices = f"/proc/self/fd/{devices}"
 
     def start(self, snapshot: IO[bytes] | None) -> None:
         """Boots the guest, or continues it from a snapshot."""
@@ -82,10 +83,18 @@ class Machine:
                 passed.enter_context(theirs)
             self._narrow(port)
             files = [port.fileno(), monitor.fileno(), *self._state]
-            command = _command(self._boot, *files[:-1])
+            mailboxes, memory, devices = self._state
+            command = _command(
+                self._boot,
+                port=port.fileno(),
+                monitor=monitor.fileno(),
+                shared=mailboxes,
+                memory=memory,
+            )
             if snapshot:
                 # QEMU closes this copy, and needs the original for the next snapshot.
-                passed.callback(os.close, incoming := os.dup(files[-1]))
+                incoming = os.dup(devices)
+                passed.callback(os.close, incoming)
                 files.append(incoming)
                 command += ["-incoming", "defer"]
             env = {**os.environ, "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}  # saves time
@@ -106,7 +115,10 @@ class Machine:
         self.resume()
 
     def _narrow(self, port: socket.socket) -> None:
-        """See :class:`~harness.optional.vm.init.Mailbox`."""
+        """Shrinks the buffer of QEMU's socket and fills it, so that the guest waits for answers.
+
+        See :class:`~harness.optional.vm.init.Mailbox`.
+        """
         port.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
         with suppress(BlockingIOError):
             for _ in range(init.FILLERS):
@@ -115,11 +127,14 @@ class Machine:
 
     def serve(self, wait_s: float = _WAIT_S) -> None:
         """Answers what the guest asks within this time."""
-        if not select.select([self._port], [], [], wait_s)[0]:
+        readable, _, _ = select.select([self._port], [], [], wait_s)
+        if not readable:
             self._count_silence(wait_s)
             return
         self._silent_s = 0.0
-        if not (waiting := self._port.recv(init.FILLERS, socket.MSG_PEEK)):
+        # The bytes stay in the socket until the answers are there, which keeps the guest waiting.
+        waiting = self._port.recv(init.FILLERS, socket.MSG_PEEK)
+        if not waiting:
             raise self._ended()
         for mailbox in filter(None, waiting):
             answer = self._answers[mailbox](init.take(self._memory, mailbox))
@@ -163,7 +178,8 @@ class Machine:
         """Carries out a command of QEMU's protocol QMP."""
         self._send(name, **arguments)
         while True:
-            if not select.select([self._monitor], [], [], 0.01)[0]:
+            readable, _, _ = select.select([self._monitor], [], [], 0.01)
+            if not readable:
                 self.serve(0.01)  # QEMU does nothing while the guest waits for an answer.
                 continue
             try:
@@ -176,6 +192,7 @@ class Machine:
                 return reply["return"]
 
     def _count_silence(self, seconds: float) -> None:
+        """Adds a time without a question, less on a busy host, and raises if the guest hangs."""
         self._silent_s += seconds / max(1, os.getloadavg()[0] / cores())
         if self._silent_s > SILENCE_S:
             raise EnvironmentFailure(
@@ -184,6 +201,7 @@ class Machine:
             )
 
     def _ended(self) -> EnvironmentFailure:
+        """Waits for the exit of QEMU, and returns an error with the reason from the console."""
         status = self._process.wait()
         text = self.console().decode(errors="replace")
         if re.search("panic.*(Out of memory|deadlocked on memory)", text):

@@ -18,9 +18,14 @@ class Mirror:
     def __init__(self, folder: Path, names: Iterable[str]) -> None:
         self._paths = {name: folder / name for name in names}
         self._sent: dict[str, tuple[int, int]] = {}
+        """The inode of each file, and the number of its bytes that were sent."""
 
     def news(self) -> list[tuple[str, int, bytes]]:
-        """What has changed since the last call, for :func:`apply`."""
+        """Returns the name, offset and new bytes of each changed file, for :func:`apply`.
+
+        A file that was replaced or has shrunk is sent from its start. Bytes beyond ``MOST_BYTES``
+        wait for the next call.
+        """
         found = []
         room = MOST_BYTES
         for name, path in self._paths.items():
@@ -28,11 +33,11 @@ class Mirror:
                 now = path.stat()
                 (inode, size) = self._sent.get(name, (0, 0))
                 if room and (now.st_ino, now.st_size) != (inode, size):
+                    has_grown = now.st_ino == inode and now.st_size > size
                     with path.open("rb") as file:
-                        offset = file.seek(
-                            size if now.st_ino == inode and now.st_size > size else 0
-                        )
-                        found.append((name, offset, data := file.read(room)))
+                        offset = file.seek(size if has_grown else 0)
+                        data = file.read(room)
+                        found.append((name, offset, data))
                     self._sent[name] = now.st_ino, offset + len(data)
                     room -= len(data)
         return found

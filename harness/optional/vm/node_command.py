@@ -25,33 +25,40 @@ def run_on(
     the host's programs and the node's network, and starts in the container's root folder.
     """
     home = cluster.home(node)
-    # Each process has its number here, and then its number among the processes of the cluster.
-    numbers = (
-        status_of(int(it.name)).get("NSpid", "").split() for it in Path("/proc").glob("[0-9]*")
-    )
-    outer = {int(it[1]): it[0] for it in numbers if len(it) > 1}
+    outer = _outer_pids()
     enter = ["nsenter", "--target", outer.get(pid or 1, outer[1]), "--all", "--root", "--wd"]
     shell = ["sh", "-c", f'cd "$1" 2>/dev/null; {command}', "sh", str(home)]
-    own = {"NODE": node, "ADDRESS": cluster.addresses[node], "PID": str(pid or "")}
+    variables = {"NODE": node, "ADDRESS": cluster.addresses[node], "PID": str(pid or "")}
     if service and pid and pid in outer:
         server = Path("/proc", outer[pid])
         if inside(server / "root", "/bin/sh").exists():
             # Variables such as LD_PRELOAD must not reach the host's programs.
             script = f'for it; do command export "$it"; done 2>/dev/null; {command}'
             shell = ["/bin/sh", "-c", script, "sh", *map("=".join, service.environment.items())]
-            own["PID"] = "2" if service.init else "1"
+            variables["PID"] = "2" if service.init else "1"
         else:
             enter = ["nsenter", "--target", outer[pid], "--net"]
             shell[-1] = str(server / "root")
-            own["PID"] = outer[pid]
+            variables["PID"] = outer[pid]
     with (home / OUTPUT).open("wb") as output, (home / LOG).open("a+b") as log:
         done = subprocess.run(
             ["timeout", "--verbose", "--kill-after", "1", str(LIMIT_S), *enter, *shell],
             check=False,
-            env=os.environ | own,
+            env=os.environ | variables,
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
         )
         (home / LOGGED).write_bytes(log.read())
     (home / STATUS).write_text(str(done.returncode))
+
+
+def _outer_pids() -> dict[int, str]:
+    """Maps the id that each process has within the cluster to its id in this namespace."""
+    outer: dict[int, str] = {}
+    for folder in Path("/proc").glob("[0-9]*"):
+        pids = status_of(int(folder.name)).get("NSpid", "").split()
+        if len(pids) > 1:
+            here, in_cluster, *_ = pids
+            outer[int(in_cluster)] = here
+    return outer

@@ -20,8 +20,9 @@ RUN, INPUTS = "run/", "inputs/"
 def pack(folder: Path, file: Path) -> None:
     """Writes a private pack. Raises UsageError if the file exists or cannot be created."""
     require_replaceable(file, NEW, "pass another file to --pack")
-    members = {INPUTS + it.name: it for it in needed_files(Recipe.load(folder))}
-    members |= {f"{RUN}{it.relative_to(folder)}": it for it in folder.rglob("*") if it.is_file()}
+    members = {INPUTS + path.name: path for path in needed_files(Recipe.load(folder))}
+    of_run = (path for path in folder.rglob("*") if path.is_file())
+    members |= {f"{RUN}{path.relative_to(folder)}": path for path in of_run}
     try:
         file.touch(PRIVATE, exist_ok=False)
         archive = ZipFile(file, "w", ZIP_DEFLATED, compresslevel=3, strict_timestamps=False)
@@ -46,7 +47,8 @@ def unpack(file: Path, out: Path) -> Path:
                     cache.keep(archive.read(name))
                 elif not (parent / name).exists():
                     path = Path(archive.extract(name, parent))
-                    if stat.S_IMODE(archive.getinfo(name).external_attr >> 16) == PRIVATE:
+                    unix_mode = archive.getinfo(name).external_attr >> 16
+                    if stat.S_IMODE(unix_mode) == PRIVATE:
                         path.chmod(PRIVATE)
     except (BadZipFile, KeyError, EOFError, zlib.error) as error:
         raise FormatError(f"{file} is not a complete file of `harness replay --pack`.") from error

@@ -31,7 +31,10 @@ for name, module in sys.modules.items():
 
 @functools.cache
 def ram_disk(kernel_modules: Path) -> bytes:
-    """The archive. Equal files give equal bytes."""
+    """Returns an archive with :mod:`.init`, and all that it needs of Python and the kernel.
+
+    Equal files give equal bytes.
+    """
     programs = [interpreter()]
     files = {"python/python": programs[0], "init.py": Path(init.__file__)}
     files |= {name: kernel_modules / "kernel" / name for name in init.MODULES}
@@ -49,19 +52,37 @@ def ram_disk(kernel_modules: Path) -> bytes:
     for path in libraries(programs):
         files[f"python/{path.name}"] = path
     files["lib64/ld-linux-x86-64.so.2"] = files["python/ld-linux-x86-64.so.2"]
-    read = {True: compiled, False: Path.read_bytes}
-    return _cpio({name: read[name.endswith(".pyc")](path) for name, path in files.items()})
+    contents = {
+        name: compiled(path) if name.endswith(".pyc") else path.read_bytes()
+        for name, path in files.items()
+    }
+    return _cpio(contents)
 
 
 def _cpio(files: Mapping[str, bytes]) -> bytes:
     """An archive in the format ``newc`` of cpio(5)."""
-    folders = {str(it) for name in files for it in PurePosixPath(name).parents}
+    folders = {str(parent) for name in files for parent in PurePosixPath(name).parents}
     archive = bytearray()
     for name in (*sorted({*files, *folders}), "TRAILER!!!"):
         content = files.get(name, b"")
         kind = stat.S_IFDIR if name in folders else stat.S_IFREG
-        fields = (0, kind | 0o755, 0, 0, 1, 0, len(content), 0, 0, 0, 0, len(name) + 1, 0)
-        head = f"070701{''.join(f'{it:08x}' for it in fields)}{name}\0".encode()
+        fields = {
+            "ino": 0,
+            "mode": kind | 0o755,
+            "uid": 0,
+            "gid": 0,
+            "nlink": 1,
+            "mtime": 0,
+            "filesize": len(content),
+            "devmajor": 0,
+            "devminor": 0,
+            "rdevmajor": 0,
+            "rdevminor": 0,
+            "namesize": len(name) + 1,
+            "check": 0,
+        }
+        digits = "".join(f"{value:08x}" for value in fields.values())
+        head = f"070701{digits}{name}\0".encode()
         for part in (head, content):
             archive += part + bytes(-len(part) % 4)
     return bytes(archive)

@@ -72,25 +72,30 @@ class Recipe:
 
     @classmethod
     def of(cls, run: PreparedRun) -> Recipe:
-        """The recipe of a new run."""
+        """Returns the recipe of a new run.
+
+        Its set-up leaves out all that only the load needs, so that runs can share a snapshot.
+        """
         spec = replace(run.plan.spec, given=(), yes=False)
         plan = replace(run.plan, spec=spec, versions={}, notes=(), shrunk_from="")
-        early = replace(spec, **{it: getattr(RunSpec(), it) for it in _OF_THE_LOAD})
+        early_spec = replace(
+            spec, **{option: getattr(RunSpec(), option) for option in _OF_THE_LOAD}
+        )
         if not isinstance(run.target, HasLimits):  # The seed chooses the limits of such servers.
-            early = replace(early, seed=0)
-        without_load = replace(plan, spec=early, schedule=(), script=None, adapts=False)
+            early_spec = replace(early_spec, seed=0)
+        without_load = replace(plan, spec=early_spec, schedule=(), script=None, adapts=False)
         set_up = SetUp(str(Path.cwd()), _environment(_FOR_PROGRAMS), without_load)
         if isinstance(run.target, ExternalContainers) and isinstance(run.runtime, VmRuntime):
             project = run.runtime.project(run.target.containers, plan.nodes)
             # The run must be the same if the user names these nodes.
             set_up = replace(set_up, project=replace(project, why_nodes=""))
-        own = _environment(_FOR_PYTHON) | {"PATH": kernel.SYSTEM_PATH, "LANG": "C.UTF-8"}
+        environment = _environment(_FOR_PYTHON) | {"PATH": kernel.SYSTEM_PATH, "LANG": "C.UTF-8"}
         python = sys.executable, "-uPm", "harness.optional.vm.guest"
         secrets = {*spec.vm_env, *re.findall(r"\$\{(\w+)\}", spec.sql + spec.sql_replica)}
         return cls(
             qemu_version(),
             boot_of_today(spec.vm_memory_mb),
-            (str(kernel.modules()), "/usr/bin/env", *map("=".join, own.items()), *python),
+            (str(kernel.modules()), "/usr/bin/env", *map("=".join, environment.items()), *python),
             to_json(set_up).decode(),
             {name: secret_digest(name) for name in sorted(secrets)},
             to_json(plan).decode(),
@@ -144,9 +149,10 @@ def secret_digest(name: str) -> str:
 
 def outputs_of(folder: Path) -> dict[str, str]:
     """The digest of each file that must repeat."""
-    of_nodes = (it for name in (*KEEP, "files.txt") for it in folder.glob(f"{NODES}/*/{name}"))
+    names = *KEEP, "files.txt"
+    of_nodes = (path for name in names for path in folder.glob(f"{NODES}/*/{name}"))
     found = sorted((*folder.glob("*.jsonl"), *of_nodes, *folder.glob("services/*.log")))
-    return {str(it.relative_to(folder)): cache.digest_of(it.read_bytes()) for it in found}
+    return {str(path.relative_to(folder)): cache.digest_of(path.read_bytes()) for path in found}
 
 
 def _environment(names: tuple[str, ...]) -> dict[str, str]:

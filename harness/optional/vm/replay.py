@@ -43,9 +43,10 @@ def repetition(record: RunRecord) -> Repetition:
     recipe = Recipe.load(record.folder)
     if reason := lacks_emulator():
         raise EnvironmentFailure(f"runtime vm: {reason}")
-    if other := [name for name, it in recipe.secrets.items() if secret_digest(name) != it]:
+    wrong = [name for name, digest in recipe.secrets.items() if secret_digest(name) != digest]
+    if wrong:
         raise EnvironmentFailure(
-            f"The environment variable {other[0]} had another value in this run. Set it as it was."
+            f"The environment variable {wrong[0]} had another value in this run. Set it as it was."
         )
     needed_files(recipe)
     workload = make_workload(plugins.with_plugins(record.plan.spec))  # for the checks
@@ -61,11 +62,13 @@ def needed_files(recipe: Recipe) -> list[Path]:
     """
     boot = recipe.boot
     read = dict(inputs.cached(recipe.inputs))
-    lost = inputs.changed({it: digest for it, digest in read.items() if not cache.has(digest)})
+    uncached = {question: digest for question, digest in read.items() if not cache.has(digest)}
+    lost = inputs.changed(uncached)
     for name, digest in (("the kernel", boot.kernel), ("the harness or its Python", boot.ram_disk)):
         if not cache.has(digest) and kernel.modules():
-            boot_of_today(boot.memory_mb)
-        lost += [] if cache.has(digest) else [name]
+            boot_of_today(boot.memory_mb)  # This puts today's files into the cache.
+        if not cache.has(digest):
+            lost.append(name)
     if lost:
         raise EnvironmentFailure(
             f"Changed since the run, and not in the cache: {_some(lost)}. Restore this, or use "
@@ -78,7 +81,7 @@ def changed_inputs(folder: Path) -> Iterator[str]:
     """Sentences about what is different on this host today."""
     recipe = Recipe.load(folder)
     if paths := inputs.changed(dict(inputs.cached(recipe.inputs))):
-        paths.sort(key=lambda it: not Path(it).is_relative_to(Path.cwd()))
+        paths.sort(key=lambda path: not Path(path).is_relative_to(Path.cwd()))
         yield (
             f"Changed since the run: {_some(paths)}. A replay uses the recorded files. To test a "
             "change, make new runs."
@@ -92,21 +95,33 @@ def first_difference(then: Path, now: Path) -> str | None:
     is_whole = bool(Recipe.load(then).outputs)
     before = outputs_of(then)
     after = outputs_of(now)
-    for name in sorted({*before, *after}, key=lambda it: (it != HISTORY, it)):
-        old, new = ((it / name).read_bytes() if (it / name).exists() else b"" for it in (then, now))
-        new = new if is_whole else new[: len(old)]
-        pairs = zip_longest(old.splitlines(True), new.splitlines(True), fillvalue=b"(no line)")
-        for number, pair in enumerate(pairs, 1):
-            if pair[0] != pair[1]:
-                lines = (it.decode(errors="replace").strip()[:200] for it in pair)
-                return "{}, line {}: before, {}; now, {}".format(name, number, *lines)
+    history_first = sorted({*before, *after}, key=lambda name: (name != HISTORY, name))
+    for name in history_first:
+        old = _bytes_or_empty(then / name)
+        new = _bytes_or_empty(now / name)
+        if not is_whole:
+            new = new[: len(old)]
+        pairs = zip_longest(
+            old.splitlines(keepends=True), new.splitlines(keepends=True), fillvalue=b"(no line)"
+        )
+        for number, (old_line, new_line) in enumerate(pairs, 1):
+            if old_line != new_line:
+                return f"{name}, line {number}: before, {_shown(old_line)}; now, {_shown(new_line)}"
     return None
+
+
+def _bytes_or_empty(path: Path) -> bytes:
+    return path.read_bytes() if path.exists() else b""
+
+
+def _shown(line: bytes) -> str:
+    return line.decode(errors="replace").strip()[:200]
 
 
 def is_same_until(then: RunRecord, now: RunRecord, at_ns: int) -> bool:
     """Whether the operations that ended before a moment are equal, with their nanoseconds."""
     before, after = (
-        [it for it in run.history.operations if it.end is not None and it.end < at_ns]
+        [call for call in run.history.operations if call.end is not None and call.end < at_ns]
         for run in (then, now)
     )
     return before == after
@@ -136,6 +151,7 @@ class VmReplay(Replay):
 
 
 def _same_files(then: RunRecord, now: RunRecord) -> Replayed:
+    """Compares the files of a run and its repetition, and names a likely reason if they differ."""
     code = now.ending.command_exit_code
     why = [*changed_inputs(then.folder)]
     before = Recipe.load(then.folder)

@@ -55,7 +55,8 @@ def find(key: str, fits: Callable[[HostState], bool]) -> tuple[HostState, IO[byt
             continue
         # Another version of the harness may have written it.
         with suppress(pickle.UnpicklingError, EOFError, AttributeError, ImportError):
-            if fits(state := pickle.load(file)):
+            state = pickle.load(file)
+            if fits(state):
                 os.utime(file.fileno())
                 return state, file
         file.close()
@@ -63,17 +64,17 @@ def find(key: str, fits: Callable[[HostState], bool]) -> tuple[HostState, IO[byt
 
 
 def save(key: str, state: HostState, paused: machine.Machine) -> None:
-    """Stores a snapshot."""
+    """Stores a snapshot, and removes the least recently used ones beyond ``MOST_BYTES``."""
     folder = cache.folder("snapshots")
-    half = folder / f"half-{os.urandom(8).hex()}"
+    unfinished = folder / f"half-{os.urandom(8).hex()}"
     try:
-        with half.open("wb") as file:
+        with unfinished.open("wb") as file:
             pickle.dump(state, file)
             file.flush()
             paused.save(file)
-        half.replace(folder / f"{key}-{key_of(state.inputs)}")
+        unfinished.replace(folder / f"{key}-{key_of(state.inputs)}")
     finally:
-        half.unlink(missing_ok=True)
+        unfinished.unlink(missing_ok=True)
     total = 0
     for path, size in _newest_first("*"):
         if total > MOST_BYTES:
@@ -82,8 +83,10 @@ def save(key: str, state: HostState, paused: machine.Machine) -> None:
 
 
 def _newest_first(pattern: str) -> list[tuple[Path, int]]:
+    """Returns the snapshots that match a pattern with their sizes, the last used one first."""
     found = {}
     for path in cache.folder("snapshots").glob(pattern):
         with suppress(FileNotFoundError):  # Another run has removed it.
             found[path] = path.stat()
-    return [(it, found[it].st_size) for it in sorted(found, key=lambda it: -found[it].st_mtime)]
+    ordered = sorted(found, key=lambda path: -found[path].st_mtime)
+    return [(path, found[path].st_size) for path in ordered]

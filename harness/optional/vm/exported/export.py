@@ -61,8 +61,9 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
         "--upgrade IMAGE": containers.upgrade,
         "--share": containers.share,
     }
-    for flag in filter(unfit.get, unfit):
-        raise UsageError(f"{flag} works only in Docker. Remove it, or pass --runtime docker.")
+    for flag, is_given in unfit.items():
+        if is_given:
+            raise UsageError(f"{flag} works only in Docker. Remove it, or pass --runtime docker.")
     whole = compose_config.read(containers.compose)
     folder = first_path(containers.compose).resolve().parent
     if not (nodes := compose.nodes(whole, names)):
@@ -70,20 +71,20 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
     file = compose_data.active_part(sealing.sealed(whole, ()), nodes)
     features.check(file)
     with closing(Engine.connect()) as engine:
-        found = _images(engine, whole, containers.compose, [*file["services"]])
+        inspected = _images(engine, whole, containers.compose, [*file["services"]])
         choice = data_folders.choose(file, folder, nodes, containers.data, engine.image_volumes)
-        for it in choice.mounts:
-            if it.unfit not in ("", A_FILE, IN_MEMORY, SHARED):
-                raise features.refusal(it.service, f"the mount {it.target} ({it.unfit})")
+        for mount in choice.mounts:
+            if mount.unfit not in ("", A_FILE, IN_MEMORY, SHARED):
+                raise features.refusal(mount.service, f"the mount {mount.target} ({mount.unfit})")
         moved = data_folders.redirected(file, choice, _on_disk)
         on_disks = data_folders.choose(moved, folder, (), (), engine.image_volumes).mounts
         preparers = compose_data.preparers(file, choice)
         services = {}
-        for name, image in found.items():
+        for name, image in inspected.items():
             unpacked = images.provide(engine, image["Id"], cache)
             mounts = choice.mounts if name in preparers else on_disks
             services[name] = _service(file, name, unpacked, image.get("Config") or {}, mounts)
-    volumes = [it for it in (*choice.mounts, *choice.all) if it.unfit in ("", SHARED)]
+    volumes = [mount for mount in (*choice.mounts, *choice.all) if mount.unfit in ("", SHARED)]
     return Project(
         nodes=nodes,
         why_nodes="" if names else compose_nodes.choose(whole["services"]).why,
@@ -91,21 +92,27 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
         about_data=choice.describe(),
         services=services,
         binds=_binds(file, folder),
-        volumes=tuple(map(_volume, sorted(volumes, key=lambda it: it.service not in preparers))),
+        volumes=tuple(
+            map(_volume, sorted(volumes, key=lambda mount: mount.service not in preparers))
+        ),
         data={
-            node: tuple((str(it.source), _on_disk(it)) for it in folders)
+            node: tuple((str(mount.source), _on_disk(mount)) for mount in folders)
             for node, folders in choice.folders.items()
         },
         preparers=tuple(preparers),
-        observers=tuple(it for it in compose_nodes.sentinels(file["services"]) if it not in nodes),
+        observers=tuple(
+            name for name in compose_nodes.sentinels(file["services"]) if name not in nodes
+        ),
         ports=tuple((port, *to) for port, to in sorted(compose.published_ports(file).items())),
     )
 
 
 def _images(engine: Engine, file: File, path: str, names: list[str]) -> dict[str, Any]:
+    """Builds or pulls the images of some services, and returns Docker's description of each."""
     providing = provide_images(file, path, names, engine)
     with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
-        if error := pool.submit(asyncio.run, providing).result():
+        error = pool.submit(asyncio.run, providing).result()
+        if error:
             raise EnvironmentFailure(
                 f"Cannot build or pull the images of {first_path(path)}: {error}"
             )
@@ -144,8 +151,11 @@ def _environment(
 
 
 def _binds(file: File, folder: Path) -> dict[str, tuple[Owner, ...]]:
-    """The outermost bind mounts that exist."""
-    paths = [it.path for it in bind_mounts.sources(file, folder) if it.exists]
+    """Returns the outermost bind mounts that exist, each with the owners of its entries.
+
+    Only files and folders count whose user or group is not root.
+    """
+    paths = [source.path for source in bind_mounts.sources(file, folder) if source.exists]
 
     def walk(path: Path) -> Iterator[Path]:
         yield path
@@ -155,19 +165,20 @@ def _binds(file: File, folder: Path) -> dict[str, tuple[Owner, ...]]:
                 yield from walk(entry)
 
     try:
-        found = sorted({it: it.lstat() for path in paths for it in walk(path)}.items())
+        found = sorted({entry: entry.lstat() for path in paths for entry in walk(path)}.items())
     except OSError as error:
         raise EnvironmentFailure(f"Cannot read a bind mount: {error}") from None
-    return {
-        str(top): tuple(
-            (str(path.relative_to(top)), it.st_uid, it.st_gid, stat.S_IMODE(it.st_mode))
-            for path, it in found
-            if path.is_relative_to(top) and (it.st_uid or it.st_gid)
-            if stat.S_ISDIR(it.st_mode) or stat.S_ISREG(it.st_mode)
-        )
-        for top in paths
-        if {*paths}.isdisjoint(top.parents)
-    }
+
+    def owners(top: Path) -> Iterator[Owner]:
+        for path, status in found:
+            mode = status.st_mode
+            is_of_root = status.st_uid == 0 and status.st_gid == 0
+            is_file_or_folder = stat.S_ISDIR(mode) or stat.S_ISREG(mode)
+            if path.is_relative_to(top) and is_file_or_folder and not is_of_root:
+                yield str(path.relative_to(top)), status.st_uid, status.st_gid, stat.S_IMODE(mode)
+
+    outermost = [path for path in paths if {*paths}.isdisjoint(path.parents)]
+    return {str(top): tuple(owners(top)) for top in outermost}
 
 
 def _service(
@@ -180,7 +191,8 @@ def _service(
     if not entrypoint + command:
         raise UsageError(f"Service {name} has no command. Add one to the Compose file.")
     hostname = own.get("hostname", name)
-    aliases = [it for net in features.networks_of(own).values() for it in net.get("aliases", ())]
+    networks = features.networks_of(own).values()
+    aliases = [alias for network in networks for alias in network.get("aliases", ())]
     return Service(
         image=str(unpacked),
         entrypoint=entrypoint,
@@ -190,9 +202,13 @@ def _service(
         user=str(own.get("user") or image.get("User") or ""),
         names=tuple(dict.fromkeys([hostname, name, own.get("container_name", name), *aliases])),
         mounts=tuple(
-            ("" if it.unfit == IN_MEMORY else str(it.source), str(it.target), it.writable)
-            for it in sorted(mounts, key=lambda it: it.target)
-            if it.service == name
+            (
+                "" if mount.unfit == IN_MEMORY else str(mount.source),
+                str(mount.target),
+                mount.writable,
+            )
+            for mount in sorted(mounts, key=lambda mount: mount.target)
+            if mount.service == name
         ),
         needs=compose_data.needs(file, name),
         health=_health(own.get("healthcheck", {}), image),
@@ -201,22 +217,27 @@ def _service(
         init=bool(own.get("init")),
         capabilities=_capabilities(own),
         limits={
-            f"RLIMIT_{key.upper()}": (it["soft"], it["hard"]) if isinstance(it, dict) else (it, it)
-            for key, it in own.get("ulimits", {}).items()
+            f"RLIMIT_{key.upper()}": _soft_and_hard(limit)
+            for key, limit in own.get("ulimits", {}).items()
         },
     )
+
+
+def _soft_and_hard(limit: Any) -> tuple[Any, Any]:
+    return (limit["soft"], limit["hard"]) if isinstance(limit, dict) else (limit, limit)
 
 
 def _unescaped(value: Any) -> Any:
     """Replaces Compose's ``$$`` by ``$``, and leaves out the keys without a value."""
     if isinstance(value, dict):
-        return {key: _unescaped(it) for key, it in value.items() if it is not None}
+        return {key: _unescaped(item) for key, item in value.items() if item is not None}
     if isinstance(value, list):
         return [*map(_unescaped, value)]
     return value.replace("$$", "$") if isinstance(value, str) else value
 
 
 def _words(command: str | list[str] | None) -> tuple[str, ...]:
+    """Returns a command as a tuple of words. A string is split as a shell would split it."""
     try:
         words = tuple(shlex.split(command) if isinstance(command, str) else command or ())
     except ValueError as error:
@@ -225,6 +246,7 @@ def _words(command: str | list[str] | None) -> tuple[str, ...]:
 
 
 def _health(check: Mapping[str, Any], image: Mapping[str, Any]) -> tuple[str, ...]:
+    """Returns the command of a service's or its image's health check. It is empty without one."""
     test = check.get("test") or (image.get("Healthcheck") or {}).get("Test") or ["NONE"]
     kind, *words = ["CMD-SHELL", test] if isinstance(test, str) else test
     shell = (image.get("Shell") or ("/bin/sh", "-c")) if kind == "CMD-SHELL" else ()
@@ -239,13 +261,15 @@ def _signal(service: str, name: str) -> int:
 
 
 def _capabilities(service: File) -> tuple[int, ...]:
+    """Returns the numbers of the capabilities that a service has after its additions and drops."""
     added, dropped = (
-        {it.upper().removeprefix("CAP_") for it in service.get(key, ())}
+        {name.upper().removeprefix("CAP_") for name in service.get(key, ())}
         for key in ("cap_add", "cap_drop")
     )
 
     def is_granted(word: str) -> bool:
         is_usual = "ALL" in added or (word.endswith("*") and "ALL" not in dropped)
-        return (name := word.rstrip("*")) in added or (is_usual and name not in dropped)
+        name = word.rstrip("*")
+        return name in added or (is_usual and name not in dropped)
 
-    return tuple(at for at, it in enumerate(_CAPABILITIES.split()) if is_granted(it))
+    return tuple(number for number, word in enumerate(_CAPABILITIES.split()) if is_granted(word))

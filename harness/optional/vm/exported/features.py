@@ -34,7 +34,7 @@ def refusal(service: str, feature: str) -> UsageError:
 def networks_of(service: File) -> dict[str, Any]:
     """The networks of a service, each with its settings."""
     joined = service.get("networks") or ["default"]
-    return {it: (joined[it] if isinstance(joined, Mapping) else None) or {} for it in joined}
+    return {name: (joined[name] if isinstance(joined, Mapping) else None) or {} for name in joined}
 
 
 def check(file: File) -> None:
@@ -49,25 +49,27 @@ def check(file: File) -> None:
 
 
 def _unsupported(file: File, service: File) -> Iterator[str]:
+    """Yields the words for each unsupported setting of a service, its networks and its volumes."""
     yield from _other_keys(service, f"{_SERVICE} {_WITHOUT_EFFECT}")
     for name, settings in networks_of(service).items():
         yield from _other_keys(settings, "aliases priority")
         network = (file.get("networks") or {}).get(name) or {}
         driver = "driver" if network.get("driver") == "bridge" else ""
         known = f"name labels attachable internal {driver}"
-        yield from (f"{it} in the network {name}" for it in _other_keys(network, known))
+        yield from (f"{key} in the network {name}" for key in _other_keys(network, known))
     for entry in service.get("volumes") or ():
         name = parsed(entry)[0]
         volume = (file.get("volumes") or {}).get(name) or {}
         known = "name labels driver" + (" driver_opts" if device_of(volume) else "")
-        yield from (f"{it} in the volume {name}" for it in _other_keys(volume, known))
+        yield from (f"{key} in the volume {name}" for key in _other_keys(volume, known))
         if isinstance(entry, Mapping):
             known = "type source target read_only consistency bind volume"
-            yield from (f"a mount with {it} options" for it in _other_keys(entry, known))
+            yield from (f"a mount with {key} options" for key in _other_keys(entry, known))
     if ":" in "".join(service.get("tmpfs") or ()):
         yield "a mount with tmpfs options"
 
 
 def _other_keys(settings: Mapping[str, Any], known: str) -> list[str]:
+    """Returns the keys in use that are neither extensions nor among the words of ``known``."""
     used = (key for key, value in settings.items() if value and not key.startswith("x-"))
     return sorted({*used} - {*known.split()})

@@ -54,7 +54,8 @@ def unpack(archive: tarfile.TarFile, root: Path) -> list[Owner]:
     times = {root: 0.0}
     owners = []
     for entry in archive:
-        if (path := root / entry.name) == root or entry.isdev():
+        path = root / entry.name
+        if path == root or entry.isdev():
             continue
         # Entries are created only in folders that this loop has made, so no link is followed.
         if path.parent not in folders or (entry.islnk() and root / entry.linkname not in others):
@@ -68,10 +69,15 @@ def unpack(archive: tarfile.TarFile, root: Path) -> list[Owner]:
         elif content := archive.extractfile(entry):
             with path.open("xb") as file:
                 shutil.copyfileobj(content, file)
-        (folders if entry.isdir() else others).add(path)
+        if entry.isdir():
+            folders.add(path)
+        else:
+            others.add(path)
         mode = wanted = entry.mode & 0o7777
         if not path.is_symlink():
-            path.chmod(mode := wanted & 0o777 | (0o755 if entry.isdir() else 0o400))
+            least_access = 0o755 if entry.isdir() else 0o400
+            mode = (wanted & 0o777) | least_access
+            path.chmod(mode)
         if entry.uid or entry.gid or mode != wanted:
             owners.append((str(path.relative_to(root)), entry.uid, entry.gid, wanted))
         times[path] = entry.mtime

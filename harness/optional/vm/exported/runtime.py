@@ -56,7 +56,7 @@ class ExportedRuntime(NetnsRuntime):
                 raise EnvironmentFailure(f"Disk faults do not work here: {project.lacks_data}.")
             request.say(project.about_data)
         logs = self._logs(request)
-        for folder in (request.folder / _SCRATCH, *(it.parent for it in logs.values())):
+        for folder in (request.folder / _SCRATCH, *(log.parent for log in logs.values())):
             folder.mkdir(parents=True, exist_ok=True)
         async with AsyncExitStack() as stack:
             stack.callback((request.folder / _SCRATCH).rmdir)
@@ -75,12 +75,14 @@ class ExportedRuntime(NetnsRuntime):
                 raise await services.explain(failure) from None
 
     def _logs(self, request: Provision) -> dict[str, Path]:
-        others = {it: request.folder.parent / f"services/{it}.log" for it in self._project.services}
-        return others | {it: request.folder / it / "log.txt" for it in request.nodes}
+        others = {
+            name: request.folder.parent / f"services/{name}.log" for name in self._project.services
+        }
+        return others | {name: request.folder / name / "log.txt" for name in request.nodes}
 
     async def _start_agent(self, agent: Agent, request: Provision) -> None:
         await super()._start_agent(agent, request)
-        logs = {name: str(it) for name, it in self._logs(request).items()}
+        logs = {name: str(path) for name, path in self._logs(request).items()}
         project = asdict(self._project)
         scratch = str(request.folder / _SCRATCH)
         await agent.request("project", _SET_UP_S, project=project, scratch=scratch, logs=logs)
@@ -90,13 +92,13 @@ class ExportedRuntime(NetnsRuntime):
     ) -> None:
         """Lets clients reach the services by their names, and at their published ports."""
         names: dict[str, list[str]] = {}
-        for service, it in self._project.services.items():
-            for name in it.names:
+        for service, settings in self._project.services.items():
+            for name in settings.names:
                 names.setdefault(name, []).append(addresses[service])
         await clients.add_names(names)
-        for number, service, port in self._project.ports:
+        for published, service, port in self._project.ports:
             connect = partial(_dial, clients, addresses[service], port)
-            server = await forward(bind(clients.new_socket(), number), connect)
+            server = await forward(bind(clients.new_socket(), published), connect)
             stack.push_async_callback(stop_server, server)
 
 
@@ -146,14 +148,17 @@ class Services(Processes):
         return failure
 
     async def _start_with_needed(self, names: Iterable[str]) -> None:
+        """Starts these services and all that they depend on, each only once, and waits for them."""
         async with task_group() as group:
             waiting = [*names]
             while waiting:
-                if (name := waiting.pop(0)) not in self._starting:
+                name = waiting.pop(0)
+                if name not in self._starting:
                     self._starting[name] = group.create_task(self._start_service(name))
                     waiting += self.project.services[name].needs
 
     async def _start_service(self, name: str) -> None:
+        """Starts a service as soon as each of its dependencies meets its condition."""
         service = self.project.services[name]
         for needed, condition in service.needs.items():
             await self._starting[needed]
@@ -171,20 +176,26 @@ class Services(Processes):
             raise self._failure(name, f"ended with exit code {code}")
 
     async def _await_health(self, name: str) -> None:
+        """Repeats the health check of a service until it passes, unless it has passed before."""
         if not self.project.services[name].health:
             raise NodeFailure(f"Service {name} must become healthy. Give it a healthcheck.")
         now = asyncio.get_running_loop().time
         until = now() + _HEALTHY_S
         check = partial(self.agent.request, "healthy", _CHECK_S + ANSWER_S, timeout_s=_CHECK_S)
         async with self._locks[name]:
-            while name not in self._healthy and not (await check(service=name))["healthy"]:
-                if (code := await self._exit_code(name, _BETWEEN_CHECKS_S)) is not None:
+            while name not in self._healthy:
+                answer = await check(service=name)
+                if answer["healthy"]:
+                    break
+                code = await self._exit_code(name, timeout_s=_BETWEEN_CHECKS_S)
+                if code is not None:
                     raise self._failure(name, f"ended with exit code {code}")
                 if now() > until:
                     raise self._failure(name, f"is not healthy after {_HEALTHY_S:.0f} s")
             self._healthy.add(name)
 
     async def _exit_code(self, name: str, timeout_s: float) -> int | None:
+        """Waits up to ``timeout_s`` for a service to exit. Returns its code, or else None."""
         ended = await self.agent.request(
             "ended", timeout_s + ANSWER_S, service=name, timeout_s=timeout_s
         )
