@@ -20,20 +20,31 @@ from harness.core.verdict import Anomaly
 MOST_CALLS, MOST_ANOMALIES, MOST_WRITES = 4, 10, 500
 BEFORE_NS = SECOND
 """How long before an anomaly without calls, such as a crash, a hold is suspected."""
+_WEIGHT_OF_OVERTAKING = 2
+_MOST_WEIGHT_OF_CALLS = 2
+"""Each change that an anomaly names adds 1 to the weight of a hold during it, up to this sum."""
+_LEAST_WEIGHT = 0.1
 
 
 def only_held_point(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a hold fits the anomaly, and no other function had holds."""
     holds = _holds(record)
-    if len({hold.point for hold in holds}) != 1 or not (ranked := _ranked(record, anomaly, holds)):
+    if len({hold.point for hold in holds}) != 1:
         return None
-    return Cause(HELD, ranked[0].node, ranked[0].at_ns, (_words(record, anomaly, ranked[0]),))
+    ranked = _ranked(record, anomaly, holds)
+    if not ranked:
+        return None
+    best = ranked[0]
+    return Cause(HELD, best.node, best.at_ns, (_words(record, anomaly, best),))
 
 
 def several_held_points(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Hint: the hold that fits best, if several functions had holds."""
     holds = _holds(record)
-    if len({hold.point for hold in holds}) < 2 or not (ranked := _ranked(record, anomaly, holds)):
+    if len({hold.point for hold in holds}) < 2:
+        return None
+    ranked = _ranked(record, anomaly, holds)
+    if not ranked:
         return None
     words = _words(record, anomaly, ranked[0])
     doubt = (
@@ -53,22 +64,26 @@ def _holds(record: RunRecord) -> list[Hold]:
 
 
 def _ranked(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> list[Hold]:
-    """One hold for each point. A point is more likely if it also fits the other anomalies."""
+    """Returns for each point the hold that fits the anomaly best, the likeliest point first.
+
+    A point is likelier if it also fits the other anomalies. Each of these spreads a blame of 1.
+    """
     if not holds:
         return []
     blame = defaultdict[str, float](float)
     others = [other for result in record.results for other in result.anomalies[:MOST_ANOMALIES]]
-    for weights in (_weights(record, other, holds) for other in others):
+    for other in others:
+        weights = _weights(record, other, holds)
         total = sum(weights.values())
         for hold, weight in weights.items():
             blame[hold.point] += weight / total
-    own = _weights(record, anomaly, holds)
-    best = {hold.point: hold for hold in sorted(own, key=own.__getitem__)}
-    return sorted(best.values(), key=lambda hold: (-blame[hold.point], -own[hold]))
+    own_weights = _weights(record, anomaly, holds)
+    best = {hold.point: hold for hold in sorted(own_weights, key=own_weights.__getitem__)}
+    return sorted(best.values(), key=lambda hold: (-blame[hold.point], -own_weights[hold]))
 
 
 def _weights(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> dict[Hold, float]:
-    """How well holds fit an anomaly.
+    """Returns the holds that may have caused an anomaly, each with how well it fits.
 
     The calls of its proof count, and so does a write of its key that has overtaken another one. The
     proof of a lost addition cannot say which addition was lost.
@@ -87,9 +102,11 @@ def _weights(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> dict[Hol
         during = _during(hold, writes)
         is_held = any(call.start <= hold.at_ns and hold.end_ns <= end_of(call) for call in during)
         overtakes = any(hold.at_ns <= call.start and end_of(call) <= hold.end_ns for call in during)
-        weight = 2 * (is_held and overtakes) + min(len(_during(hold, named)), 2)
+        weight = min(len(_during(hold, named)), _MOST_WEIGHT_OF_CALLS)
+        if is_held and overtakes:
+            weight += _WEIGHT_OF_OVERTAKING
         if during or since_ns <= hold.end_ns:
-            weights[hold] = weight + 0.1
+            weights[hold] = weight + _LEAST_WEIGHT
     return weights
 
 
@@ -98,6 +115,7 @@ def _during(hold: Hold, calls: Sequence[Operation]) -> list[Operation]:
 
 
 def _words(record: RunRecord, anomaly: Anomaly, hold: Hold) -> str:
+    """Returns a sentence about a hold and the calls during it, the most relevant ones first."""
     keys = {call.call.key for call in named_by(record, anomaly)}
     stored = (fault.took_effect.figures.get(PLACES) for fault in record.faults)
     places = dict(pair for some in stored if isinstance(some, Record) for pair in some.items)
@@ -112,6 +130,7 @@ def _words(record: RunRecord, anomaly: Anomaly, hold: Hold) -> str:
         else asked(call, call.call.key)
         for call in calls[:MOST_CALLS]
     ]
-    named += [f"{more} more"] if (more := len(calls[MOST_CALLS:])) else []
+    if len(calls) > MOST_CALLS:
+        named.append(f"{len(calls) - MOST_CALLS} more")
     ran = f", while these calls ran: {', '.join(named)}" if named else ""
     return f"{words} for {show_ms(hold.length_ns)}{ran}."

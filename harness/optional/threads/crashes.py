@@ -47,9 +47,14 @@ class FunctionPoints:
     async def arm(
         self, step: Step, points: Sequence[str] | None
     ) -> tuple[str | None, Mapping[str, int]]:
+        """Makes the server stop at these points, or with None at all functions seen so far.
+
+        Returns the point at which it has newly stopped, if any, and how often it has reached each.
+        """
         functions: Collection[str] = self._fault.hits
         if points is not None:
-            functions = [one.removeprefix(CRASH_AT) for one in points if one.startswith(CRASH_AT)]
+            of_crashes = (point for point in points if point.startswith(CRASH_AT))
+            functions = [point.removeprefix(CRASH_AT) for point in of_crashes]
         fatal = dict.fromkeys(functions, step.hold_ns)
         held = await self._fault.report(self._context, step.node, fatal)
         reached = Counter(CRASH_AT + function for function in held.reached)

@@ -79,6 +79,8 @@ IDLE_S = 0.01
 LATE = 4
 """The multiple of its shortest duration at which an action is late."""
 PATIENCE_S = 5.0
+MOST_NAMED = 3
+"""The largest number of functions that the words of a fault list."""
 
 Action = Callable[[], Awaitable[object]]
 
@@ -101,20 +103,26 @@ class TracingFault(RoundsFault):
 
     async def begin_holds(self, context: FaultContext, only: tuple[str, ...]) -> None:
         """Starts the holds at the functions ``only``, or at all."""
-        usual = _calls_per_s(context, 1.0)
-        writes = self._writes_per_s(context, 1.0)
-        self.gap_ns = min(max(round(SECOND / max(writes, 1)), GAP_NS[0]), GAP_NS[1])
+        calls_per_s = _calls_per_s(context, last_s=1.0)
+        writes_per_s = self._writes_per_s(context, last_s=1.0)
+        shortest_ns, longest_ns = GAP_NS
+        usual_gap_ns = round(SECOND / max(writes_per_s, 1))
+        self.gap_ns = min(max(usual_gap_ns, shortest_ns), longest_ns)
         visits = context.seen.points.visits
         for place, node in enumerate(self.order):
             order = HoldOrder(self.seed + place, self.share, self.gap_ns, visits, only)
             await control_of(context).hold(node, order)
-        self.tasks.append(asyncio.create_task(self._adapt(context, usual, writes)))
+        self.tasks.append(asyncio.create_task(self._adapt(context, calls_per_s, writes_per_s)))
 
     def _writes_per_s(self, context: FaultContext, last_s: float) -> float:
         since_ns = context.seen.now() - round(last_s * SECOND)
         return sum(1 for _ in context.seen.acknowledged(self.order, since_ns)) / last_s
 
     async def _adapt(self, context: FaultContext, usual: float, usual_writes: float) -> None:
+        """Keeps adjusting the holds' share of the time, and whether writes may pause, to the load.
+
+        ``usual`` and ``usual_writes`` are the calls and writes per second before the holds.
+        """
         while not self.over:
             await asyncio.sleep(REPORT_S)
             self.may_idle = self._writes_per_s(context, 4 * REPORT_S) >= KEPT_WRITES * usual_writes
@@ -136,7 +144,10 @@ class TracingFault(RoundsFault):
         return held
 
     async def figures(self, context: FaultContext, last: list[Hold]) -> dict[str, Value]:
-        """The holds. The places of ``last`` are looked up first, and then those of late holds."""
+        """Returns the figures of the proof: the holds in the run's time, and their places.
+
+        The places of ``last`` are looked up first, and then those of the latest holds.
+        """
         stored = defaultdict[str, list[Value]](list)
         for point, node, at_ns, length_ns, language in self.holds:
             stored[point].append((node, at_ns + self.offsets_ns[node], length_ns, language))
@@ -175,7 +186,7 @@ class ThreadsFault(TracingFault):
             self.tasks.append(asyncio.create_task(self._act(context)))
         where = "in turn at each function"
         if self.steps:
-            few = len(self.steps) <= 3
+            few = len(self.steps) <= MOST_NAMED
             where = f"at {', '.join(map(place_words, self.steps))}" if few else "at some functions"
         data: dict[str, Value] = {"how": THREADS, "nodes": self.nodes}
         return Resolved(f"threads of {' '.join(sorted(self.nodes))} {where}", data)
@@ -200,6 +211,10 @@ class ThreadsFault(TracingFault):
     async def _repeat(
         self, context: FaultContext, action: Action, turn_s: float, rng: Random
     ) -> None:
+        """Calls an action again and again for ``turn_s``, with a random rest after each call.
+
+        In some turns of the rotation, a quick action runs while the writes pause.
+        """
         loop = asyncio.get_running_loop()
         until_s = loop.time() + turn_s
         shortest_s = inf
@@ -207,10 +222,11 @@ class ThreadsFault(TracingFault):
         for circumstances in cycle(ROTATION):
             if loop.time() >= until_s:
                 return
-            if circumstances.writes or not self.may_idle or shortest_s >= QUICK_S:
-                took_s = await _timed(action)
-            else:
+            pauses_writes = not circumstances.writes and self.may_idle and shortest_s < QUICK_S
+            if pauses_writes:
                 took_s = await _until_late(context, action, shortest_s)
+            else:
+                took_s = await _timed(action)
             shortest_s = min(shortest_s, took_s)
             self.counts["actions"] += 1
             rest_s = max(shortest_s, min(LATE * shortest_s, QUICK_S), 2 * self.gap_ns / SECOND)
@@ -222,6 +238,7 @@ class ThreadsFault(TracingFault):
             await self._has_held(context)
 
     async def _has_held(self, context: FaultContext) -> bool:
+        """Collects the nodes' news. Returns whether there was a hold, or waiting is useless."""
         await on_all(partial(self.report, context, fatal={}), self.order)
         return bool(self.holds or self.troubles or context.is_late())
 
