@@ -99,11 +99,17 @@ class Continuations:
     def _work(
         self, at_ns: int, numbers: range, out: Path, send: Callable[[bool | None], None]
     ) -> None:
+        """Repeats the run in a worker, and at ``at_ns`` forks one child for each of ``numbers``.
+
+        A child returns from ``branch`` into the run, finishes it, and exits with a code from
+        ``RESULTS``. The worker sends each result, and then restores the files for the next child.
+        """
         gc.freeze()  # Now the collector knows only the objects of this run.
         worker = os.getpid()
 
         def on_load(load: Load) -> None:
-            cluster, task = load.cluster, asyncio.current_task()
+            cluster = load.cluster
+            task = asyncio.current_task()
             assert isinstance(cluster, SimCluster)
             # A fault that is planned for 0 would start before the queue reaches the moment.
             load.injector.closed = at_ns == 0
@@ -112,16 +118,19 @@ class Continuations:
             queue.at(queue.now_ns + self.found_ns + margin_ns(self.plan), self._end, load, task)
 
         def branch(load: Load, cluster: SimCluster) -> None:
-            saved, found = SavedFolder(out), generators()
+            saved = SavedFolder(out)
+            found = generators()
             gc.freeze()  # A collection in a child would copy the memory that it shares.
             for number in numbers:
-                if (child := fork()) == 0:
+                child = fork()
+                if child == 0:
                     # asyncio forgets the running loop in a new process.
                     asyncio._set_running_loop(cluster.loop)
                     name = f"continuation/{at_ns}/{number}"
                     _vary(load, cluster, found, derive(self.plan.spec.seed, name))
                     return
-                send(RESULTS.get(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])))
+                _, status = os.waitpid(child, 0)
+                send(RESULTS.get(os.waitstatus_to_exitcode(status)))
                 saved.restore()
             os._exit(0)  # The rest of the original run is not needed.
 
@@ -131,8 +140,9 @@ class Continuations:
             record = run_quietly(run, out, checkers=[self.wanted.checker])
             result = result_of(record, self.wanted)
         finally:
-            if os.getpid() != worker:
-                os._exit(next((code for code, it in RESULTS.items() if it is result), 1))
+            is_child = os.getpid() != worker
+            if is_child:
+                os._exit(_exit_code(result))
         for _ in numbers:  # The run ended before the moment.
             send(result)
 
@@ -142,6 +152,14 @@ class Continuations:
             run.cancel()
         else:
             load.end()
+
+
+def _exit_code(result: bool | None) -> int:
+    """Returns the code with which a child reports a result, or 1 if it has none."""
+    for code, meaning in RESULTS.items():
+        if meaning is result:
+            return code
+    return 1
 
 
 def _vary(load: Load, cluster: SimCluster, found: list[random.Random], rng: random.Random) -> None:

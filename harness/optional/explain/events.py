@@ -71,23 +71,30 @@ class Timeline:
     tapped: Sequence[Event] = ()
 
     def between(self, from_ns: int, to_ns: int) -> tuple[Event, ...]:
-        """The most notable events of a period."""
+        """Returns the most notable events of a period.
+
+        They are ordered by their kind, then by whether the anomaly names their node, and then by
+        time.
+        """
         events = [*self.faults(), *self._traced(), *self._calls(from_ns, to_ns)]
         events += map(self._with_fault, self.tapped)
         for message in self.messages:
             if message.sent_ns <= to_ns and from_ns <= max((message.sent_ns, *message.arrivals_ns)):
                 events += _message_events(message)
-        named = {it.node for it in self.anomaly.moments}
-        within = [it for it in events if from_ns <= it.at_ns <= to_ns]
-        within.sort(key=lambda it: (KINDS.index(it.kind), named.isdisjoint(it.nodes), it.at_ns))
+        named = {moment.node for moment in self.anomaly.moments}
+        within = [event for event in events if from_ns <= event.at_ns <= to_ns]
+        within.sort(
+            key=lambda event: (KINDS.index(event.kind), named.isdisjoint(event.nodes), event.at_ns)
+        )
         return tuple(within[:MOST])
 
     def active(self, at_ns: int) -> tuple[FaultRecord, ...]:
         """The faults that had started at a moment, and had not ended."""
         return tuple(
-            it
-            for it in self.record.faults
-            if it.id in self.started and self.started[it.id] < at_ns < (it.ended_ns or at_ns + 1)
+            fault
+            for fault in self.record.faults
+            if fault.id in self.started
+            and self.started[fault.id] < at_ns < (fault.ended_ns or at_ns + 1)
         )
 
     def faults(self) -> Iterator[Event]:
@@ -105,12 +112,12 @@ class Timeline:
     def _hit(self, fault: FaultRecord) -> tuple[str, ...]:
         """The nodes that a fault names or separates from the largest group, or else all nodes."""
         nodes = self.record.plan.nodes if self.record.plan else ()
-        largest = max((reachable([fault], nodes, it) for it in nodes), key=len, default=())
-        return fault.hit or tuple(it for it in nodes if it not in largest) or nodes
+        largest = max((reachable([fault], nodes, node) for node in nodes), key=len, default=())
+        return fault.hit or tuple(node for node in nodes if node not in largest) or nodes
 
     def _with_fault(self, event: Event) -> Event:
         """Adds the fault to an event if exactly one active fault names the event's node."""
-        faults = [it for it in self.active(event.at_ns) if event.nodes[0] in it.hit]
+        faults = [fault for fault in self.active(event.at_ns) if event.nodes[0] in fault.hit]
         if event.fault or len(faults) != 1:
             return event
         words = f"{event.words} ({faults[0].kind} {faults[0].id})"
@@ -125,16 +132,19 @@ class Timeline:
                     yield Event(line.t - origin_ns, kind, f"{line.node} {words}", (line.node,))
 
     def _calls(self, from_ns: int, to_ns: int) -> Iterator[Event]:
-        for it in self.record.history.operations:
-            if it.start > to_ns or (it.end or it.start) < from_ns:
+        """Yields the start and the answer of each operation that overlaps a period."""
+        for operation in self.record.history.operations:
+            if operation.start > to_ns or (operation.end or operation.start) < from_ns:
                 continue
-            key = "" if it.call.key is None else f" on {show(it.call.key)}"
-            call = f"{shorten(it.words())}{key} at {it.node}"
-            nodes = (it.node or "",)
-            kind = "witness call" if it.index in self.anomaly.operations else "call"
-            yield Event(it.start, kind, f"{it.who} called {call}", nodes)
-            if it.end is not None:
-                yield Event(it.end, "answer", f"{it.who} got the answer to {call}", nodes)
+            key = "" if operation.call.key is None else f" on {show(operation.call.key)}"
+            words = f"{shorten(operation.words())}{key} at {operation.node}"
+            nodes = (operation.node or "",)
+            kind = "witness call" if operation.index in self.anomaly.operations else "call"
+            yield Event(operation.start, kind, f"{operation.who} called {words}", nodes)
+            if operation.end is not None:
+                yield Event(
+                    operation.end, "answer", f"{operation.who} got the answer to {words}", nodes
+                )
 
 
 def _trace_event(line: TraceLine) -> tuple[str, str] | None:
@@ -157,8 +167,8 @@ def _trace_event(line: TraceLine) -> tuple[str, str] | None:
 
 def _message_events(message: Message) -> Iterator[Event]:
     """The departure and the arrivals of a message. Its fate is mostly decided when it leaves."""
-    delays_ns = [it - message.sent_ns for it in message.arrivals_ns]
-    delays = [f"{it / MILLISECOND:.1f} ms" for it in delays_ns]
+    delays_ns = [arrival_ns - message.sent_ns for arrival_ns in message.arrivals_ns]
+    delays = [f"{delay_ns / MILLISECOND:.1f} ms" for delay_ns in delays_ns]
     if not delays:
         kind = "lost message"
         fate = ", which never arrived"

@@ -55,7 +55,8 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
             # Ctrl-C must not come between the start of a worker and its entry in `workers`.
             with delayed(*ENDING):
                 reader, writer = Pipe(duplex=False)
-                if (pid := fork()) == 0:
+                pid = fork()
+                if pid == 0:
                     _work(work, writer, [reader, *workers])
                 workers[reader] = pid
                 writer.close()
@@ -68,7 +69,7 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
                 raise EnvironmentFailure("A worker process was killed. Is there enough memory?")
             check()
             ready = wait(busy, timeout=0.1)
-            for reader in [it for it in busy if it in ready]:
+            for reader in [pipe for pipe in busy if pipe in ready]:
                 try:
                     content = reader.recv()
                 except EOFError:
@@ -84,7 +85,10 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
 
 
 def _work(work: Work, writer: Connection, others: Sequence[Connection]) -> NoReturn:
-    """The life of a worker."""
+    """Does the work in a new process group, sends any exception to the parent, and exits.
+
+    ``others`` are the inherited ends of pipes that only the parent reads.
+    """
     try:
         os.setpgid(0, 0)
         for reader in others:
@@ -100,6 +104,7 @@ def _work(work: Work, writer: Connection, others: Sequence[Connection]) -> NoRet
 
 
 def _end(workers: dict[Connection, int]) -> None:
+    """Kills the process group of each worker, and waits until all its processes are gone."""
     with delayed(*ENDING):
         for pid in workers.values():
             with suppress(OSError):
@@ -121,10 +126,12 @@ class SavedFolder:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._paths = set(folder.rglob("*"))
-        self._files = {it: it.read_bytes() for it in self._paths if it.is_file()}
-        inodes = {(it.st_dev, it.st_ino) for it in map(Path.stat, self._files)}
+        self._files = {path: path.read_bytes() for path in self._paths if path.is_file()}
+        inodes = {(file.st_dev, file.st_ino) for file in map(Path.stat, self._files)}
         self._positions: dict[int, int] = {}
-        for number in [int(it.name) for it in Path("/dev/fd").iterdir()]:
+        """The position of each descriptor that is open on one of these files."""
+        descriptors = [int(entry.name) for entry in Path("/dev/fd").iterdir()]
+        for number in descriptors:
             with suppress(OSError):  # One of the numbers was that of the listing itself.
                 status = os.fstat(number)
                 if (status.st_dev, status.st_ino) in inodes:
@@ -133,7 +140,10 @@ class SavedFolder:
     def restore(self) -> None:
         """Undoes all changes. Files are rewritten in place, because they may be open."""
         for path in sorted(set(self._folder.rglob("*")) - self._paths, reverse=True):
-            shutil.rmtree(path) if path.is_dir() else path.unlink()
+            if path.is_dir():
+                shutil.rmtree(path)
+            else:
+                path.unlink()
         for path, content in self._files.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             # Not truncated to zero, because some file systems then write the file to disk at once.

@@ -72,7 +72,8 @@ class Inquiry:
         Raises:
             UsageError: the run has no violation, cannot be repeated, or the user does not allow it.
         """
-        plan, wanted = plan_of(record, yes=yes), wanted_of(record, check, "explain")
+        plan = plan_of(record, yes=yes)
+        wanted = wanted_of(record, check, "explain")
         wanted = first_violation(record, check) or wanted  # Later ones may follow from it.
         if not mode_of_run(record).can_explain:
             command = folder_command("shrink", record.folder)
@@ -82,33 +83,37 @@ class Inquiry:
         found_ns = max(0, wanted.found_ns(record) or 0)
         anomaly = first_anomaly(record, wanted)
         if isinstance(run, Repetition):
-            started = {it.id: it.asked_ns for it in record.faults if it.began_ns is not None}
+            started = {
+                fault.id: fault.asked_ns for fault in record.faults if fault.began_ns is not None
+            }
             timeline = Timeline(record, anomaly, started)
             # The guest can branch only at a tick. A fault may hit long after its start.
-            starts = [*started.values(), *(it.began_ns for it in record.faults if it.began_ns)]
-            ticks = {max(0, it - 1) // TICK_NS + after for it in starts for after in (0, 1)}
-            marks, end_ns = (
-                [it * TICK_NS for it in sorted(ticks)],
-                (found_ns // TICK_NS + 1) * TICK_NS,
-            )
+            hits_ns = (fault.began_ns for fault in record.faults if fault.began_ns)
+            starts = [*started.values(), *hits_ns]
+            ticks = {max(0, at_ns - 1) // TICK_NS + after for at_ns in starts for after in (0, 1)}
+            marks = [tick * TICK_NS for tick in sorted(ticks)]
+            end_ns = (found_ns // TICK_NS + 1) * TICK_NS
             sample = VmContinuations(plan, wanted, found_ns, until, record, run)
             search = Search(sample, marks, end_ns, moments, count or REAL_COUNT)
             search = replace(search, fills_gaps=False, step_ns=TICK_NS, is_slow=True)
         elif run.simulated:
             timeline = _watch(run, record, anomaly)
-            starts = [it for it in timeline.started.values() if it <= found_ns]
-            marks = sorted({max(0, it + way * BESIDE_NS) for it in starts for way in (-1, 1)})
+            starts = [at_ns for at_ns in timeline.started.values() if at_ns <= found_ns]
+            marks = sorted({max(0, at_ns + way * BESIDE_NS) for at_ns in starts for way in (-1, 1)})
             continuations = Continuations(plan, wanted, found_ns, until)
-            end_ns = found_ns and found_ns + BESIDE_NS
+            end_ns = found_ns + BESIDE_NS if found_ns else 0
             search = Search(continuations, marks, end_ns, moments, count or SIMULATED_COUNT)
         else:
-            began = {it.id for it in record.faults if it.began_ns is not None}
-            steps = tuple(it for it in plan.schedule if it.id in began and it.at_ns <= found_ns)
-            timeline = Timeline(record, anomaly, {it.id: it.at_ns for it in steps})
-            marks = sorted({0, *(it + 1 for it in timeline.started.values())})
+            began = {fault.id for fault in record.faults if fault.began_ns is not None}
+            steps = tuple(
+                step for step in plan.schedule if step.id in began and step.at_ns <= found_ns
+            )
+            timeline = Timeline(record, anomaly, {step.id: step.at_ns for step in steps})
+            marks = sorted({0, *(at_ns + 1 for at_ns in timeline.started.values())})
             plan = replace(plan, schedule=steps)
             prefixes = Prefixes(plan, wanted, found_ns, until, record.folder.parent)
-            search = Search(prefixes, marks, marks[-1], moments, count or REAL_COUNT, True)
+            end_ns = marks[-1]
+            search = Search(prefixes, marks, end_ns, moments, count or REAL_COUNT, only_marks=True)
         return cls(wanted, timeline, search)
 
     @property
@@ -118,12 +123,16 @@ class Inquiry:
 
     def effort(self) -> tuple[int, float]:
         """About how many runs on real nodes the search makes at most, and in how many seconds."""
-        search, record = self.search, self.timeline.record
+        search = self.search
+        record = self.timeline.record
         assert isinstance(search.sample, Prefixes)
         faults = len(search.marks) - 1
-        runs = search.count * min(search.moments, 2 + ceil(log2(faults)) if faults else 1)
+        # The search measures both ends, and then bisects the faults.
+        moments = 2 + ceil(log2(faults)) if faults else 1
+        runs = search.count * min(search.moments, moments)
         load_s = search.sample.plan_until(search.end_ns).spec.time_limit_s
-        return runs, runs * (SET_UP_S + load_s + (record.duration_ns - record.load_ns[1]) / SECOND)
+        after_load_s = (record.duration_ns - record.load_ns[1]) / SECOND
+        return runs, runs * (SET_UP_S + load_s + after_load_s)
 
     def explain(self) -> Explanation | None:
         """Searches until it is done, interrupted or out of time. None if no run had a result."""
@@ -135,7 +144,8 @@ class Inquiry:
             self.interrupted = True
         except SearchEnded:
             pass
-        estimates, plan = self.search.estimates(), self.timeline.record.plan
+        estimates = self.search.estimates()
+        plan = self.timeline.record.plan
         if not estimates:
             return None
         found = tuple(map(self._with_events, jumps(estimates)))
@@ -151,14 +161,18 @@ class Inquiry:
         )
 
     def _with_events(self, jump: Jump) -> Jump:
-        from_ns, to_ns, timeline = jump.before.at_ns, jump.after.at_ns, self.timeline
+        """Adds to a jump the events within it, and the faults that were already active."""
+        from_ns = jump.before.at_ns
+        to_ns = jump.after.at_ns
+        timeline = self.timeline
         if self.simulated:
             events = timeline.between(from_ns, to_ns)
         else:  # The two sets of runs differ only in these faults.
-            starts = (it for it in timeline.faults() if it.kind == "fault")
-            events = tuple(it for it in starts if from_ns <= it.at_ns < to_ns)
+            starts = (event for event in timeline.faults() if event.kind == "fault")
+            events = tuple(event for event in starts if from_ns <= event.at_ns < to_ns)
             from_ns = events[0].at_ns if events else from_ns
-        return replace(jump, events=events, during=tuple(it.id for it in timeline.active(from_ns)))
+        during = tuple(fault.id for fault in timeline.active(from_ns))
+        return replace(jump, events=events, during=during)
 
 
 def first_anomaly(record: RunRecord, wanted: Wanted) -> Anomaly:

@@ -25,6 +25,9 @@ CONFIDENCE = 0.95
 LEAST_RISE = 0.15
 """Smaller rises are not worth a closer look."""
 
+FIRST_SHARE = 0.3
+"""The share of its runs that a moment gets at first."""
+
 BESIDE_NS = 1_000
 """How long before or after an event a moment lies that separates this event from all others."""
 
@@ -66,8 +69,13 @@ class Search:
     @property
     def first_count(self) -> int:
         """A moment gets no further runs if this number of runs all have the same result."""
-        least = 3 if self.only_marks else 4 if self.is_slow else 5
-        return min(self.count, max(least, ceil(self.count * 0.3)))
+        if self.only_marks:
+            least = 3
+        elif self.is_slow:
+            least = 4
+        else:
+            least = 5
+        return min(self.count, max(least, ceil(self.count * FIRST_SHARE)))
 
     @property
     def failed(self) -> int:
@@ -99,10 +107,13 @@ class Search:
                 if all(self._results[0]):
                     return  # The probability cannot rise.
         while True:
-            while len(self._results) < self.moments and (next_ns := self._next()) is not None:
+            while len(self._results) < self.moments:
+                next_ns = self._next()
+                if next_ns is None:
+                    break
                 self._measure(next_ns)
             # The sentence rests on these moments, so they get all runs. That may move the jump.
-            short = [it for it in self._decisive() if len(self._results[it]) < self.count]
+            short = [at_ns for at_ns in self._decisive() if len(self._results[at_ns]) < self.count]
             if not short:
                 return
             for at_ns in short:
@@ -114,8 +125,8 @@ class Search:
         chosen = [self.end_ns, 0]
         for step in range(1, steps):
             even_ns = self.end_ns * step // steps
-            near = [it for it in self.marks if abs(it - even_ns) < self.end_ns / steps / 2]
-            chosen.append(min(near, key=lambda it: abs(it - even_ns), default=even_ns))
+            near = [mark for mark in self.marks if abs(mark - even_ns) < self.end_ns / steps / 2]
+            chosen.append(min(near, key=lambda mark: abs(mark - even_ns), default=even_ns))
         return [*dict.fromkeys(chosen)]
 
     def _next(self) -> int | None:
@@ -124,34 +135,50 @@ class Search:
         steps = [*pairwise(estimates)]
         # A rise of fewer than four runs is mostly noise.
         least = max(LEAST_RISE, min(0.5, 4 / self.count))
-        rises = [it for it in steps if lasting_rise(estimates, *it) >= least]
-        rises.sort(key=lambda it: -lasting_rise(estimates, *it))
+        rises = [pair for pair in steps if lasting_rise(estimates, *pair) >= least]
+        rises.sort(key=lambda pair: -lasting_rise(estimates, *pair))
         if self.only_marks:
             steps = rises[:1]  # Runs on real nodes take too long for more.
         elif not self.fills_gaps:
             steps = rises
         else:
-            steps = rises + sorted(steps, key=lambda it: it[0].at_ns - it[1].at_ns)
-        found = (self._between(before.at_ns, after.at_ns) for before, after in steps)
-        return next((it for it in found if it is not None and it not in self._results), None)
+            widest_first = sorted(steps, key=lambda pair: pair[0].at_ns - pair[1].at_ns)
+            steps = rises + widest_first
+        for before, after in steps:
+            at_ns = self._between(before.at_ns, after.at_ns)
+            if at_ns is not None and at_ns not in self._results:
+                return at_ns
+        return None
 
     def _between(self, from_ns: int, to_ns: int) -> int | None:
-        if marks := [it for it in self.marks if from_ns < it < to_ns]:
+        """Returns the middle mark of a period, or else its middle. None if it cannot be divided."""
+        if marks := [mark for mark in self.marks if from_ns < mark < to_ns]:
             return marks[len(marks) // 2]
         if self.only_marks or to_ns - from_ns <= max(MILLISECOND, self.step_ns):
             return None
         return (from_ns + to_ns) // 2 // self.step_ns * self.step_ns
 
     def _decisive(self) -> list[int]:
+        """Returns the moments on which the result rests.
+
+        These are the first one, the ends of the largest rise and of each jump, and the last moment
+        within the largest jump that still lacks runs.
+        """
         estimates = self.estimates()
         ends = [*(largest_rise(estimates) or ()), *estimates[:1]]
         found = jumps(estimates)
-        ends += [it for jump in found for it in (jump.before, jump.after)]
-        for jump in found[:1]:
+        ends += [end for jump in found for end in (jump.before, jump.after)]
+        if found:
+            largest = found[0]
             # It may be wide only because the moments within it have too few runs.
-            within = [it for it in estimates if jump.before.at_ns < it.at_ns < jump.after.at_ns]
-            ends += [it for it in within if len(self._results[it.at_ns]) < self.count][-1:]
-        return [*dict.fromkeys(it.at_ns for it in ends)]
+            lacking_runs = [
+                estimate
+                for estimate in estimates
+                if largest.before.at_ns < estimate.at_ns < largest.after.at_ns
+                and len(self._results[estimate.at_ns]) < self.count
+            ]
+            ends += lacking_runs[-1:]
+        return [*dict.fromkeys(end.at_ns for end in ends)]
 
     def _measure(self, at_ns: int) -> None:
         self._fill(at_ns, self.first_count)
@@ -159,6 +186,7 @@ class Search:
             self._fill(at_ns, self.count)
 
     def _fill(self, at_ns: int, count: int) -> None:
+        """Makes further runs from a moment on, until it has ``count`` results."""
         results = self._results.setdefault(at_ns, [])
         with closing(self.sample(at_ns, range(len(results), count))) as sampled:
             for result in sampled:
@@ -171,14 +199,14 @@ def lasting_rise(estimates: Sequence[Estimate], before: Estimate, after: Estimat
 
     An earlier fault may have had a chance to cause the violation, which then passed.
     """
-    later = (it.high for it in estimates if it.at_ns > after.at_ns)
+    later = (estimate.high for estimate in estimates if estimate.at_ns > after.at_ns)
     return min((after.probability, *later)) - before.probability
 
 
 def largest_rise(estimates: Sequence[Estimate]) -> tuple[Estimate, Estimate] | None:
     """The neighbouring moments with the largest lasting rise, even if chance may explain it."""
-    rises = [it for it in pairwise(estimates) if lasting_rise(estimates, *it) >= LEAST_RISE]
-    return max(rises, key=lambda it: lasting_rise(estimates, *it), default=None)
+    rises = [pair for pair in pairwise(estimates) if lasting_rise(estimates, *pair) >= LEAST_RISE]
+    return max(rises, key=lambda pair: lasting_rise(estimates, *pair), default=None)
 
 
 def confidence(estimates: Sequence[Estimate], before: Estimate, after: Estimate) -> float:
@@ -205,16 +233,22 @@ def jumps(estimates: Sequence[Estimate]) -> list[Jump]:
     def rise(before: Estimate, after: Estimate) -> float:
         return lasting_rise(estimates, before, after)
 
+    def narrowest_then_largest(pair: tuple[int, int]) -> tuple[int, float]:
+        first, last = pair
+        return last - first, -rise(estimates[first], estimates[last])
+
     found: list[Jump] = []
-    pairs = sorted(
-        combinations(range(len(estimates)), 2),
-        key=lambda it: (it[1] - it[0], -rise(estimates[it[0]], estimates[it[1]])),
-    )
-    for before, after in ((estimates[one], estimates[other]) for one, other in pairs):
-        if rise(before, after) < max(LEAST_RISE, (after.probability - before.probability) / 2):
+    for first, last in sorted(combinations(range(len(estimates)), 2), key=narrowest_then_largest):
+        before = estimates[first]
+        after = estimates[last]
+        whole_rise = after.probability - before.probability
+        if rise(before, after) < max(LEAST_RISE, whole_rise / 2):
             continue
-        if any(it.before.at_ns < after.at_ns and before.at_ns < it.after.at_ns for it in found):
+        overlaps = any(
+            jump.before.at_ns < after.at_ns and before.at_ns < jump.after.at_ns for jump in found
+        )
+        if overlaps:
             continue
         if (sure := confidence(estimates, before, after)) >= CONFIDENCE:
             found.append(Jump(before, after, (), sure))
-    return sorted(found, key=lambda it: -rise(it.before, it.after))
+    return sorted(found, key=lambda jump: -rise(jump.before, jump.after))

@@ -44,8 +44,8 @@ class Prefixes:
     def plan_until(self, at_ns: int) -> Plan:
         """The plan with only the faults that start before a moment."""
         plan = self.plan
-        schedule = tuple(it for it in plan.schedule if it.at_ns < at_ns)
-        last_ns = max((self.found_ns, *(it.at_ns + it.duration_ns for it in schedule)))
+        schedule = tuple(fault for fault in plan.schedule if fault.at_ns < at_ns)
+        last_ns = max((self.found_ns, *(fault.at_ns + fault.duration_ns for fault in schedule)))
         load_s = min(plan.spec.time_limit_s, (last_ns + MARGIN_NS) / SECOND)
         return replace(plan, schedule=schedule, spec=replace(plan.spec, time_limit_s=load_s))
 
@@ -66,6 +66,7 @@ class Prefixes:
             self._took_s = monotonic() - began
 
     def _once(self, plan: Plan) -> bool | None:
+        """Makes one run, and returns whether it has the violation. None if it proves nothing."""
         with scratch_in(self.folder) as scratch:
             run = prepare_again(plan)
             record = run_quietly(run, scratch, checkers=[self.wanted.checker])
@@ -74,4 +75,6 @@ class Prefixes:
             raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
         self._has_result = True
         # A run in which a fault could not be injected says nothing about this fault.
-        return None if not result and any(it.began_ns is None for it in record.faults) else result
+        if not result and any(fault.began_ns is None for fault in record.faults):
+            return None
+        return result

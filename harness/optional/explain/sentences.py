@@ -50,7 +50,7 @@ def sentence(
             parts.append(f"The confidence is {min(jumps[0].confidence, 0.999):.1%}.")
     elif not complete:
         parts.append("No jump was found so far.")
-    elif not any(it.violations for it in estimates):
+    elif not any(estimate.violations for estimate in estimates):
         parts.append(f"The violation did not occur again: {_share(last)} had it.")
     elif first.probability < 0.5 and (rise := largest_rise(estimates)):
         before, after = rise
@@ -73,10 +73,11 @@ def jump_words(jump: Jump, *, simulated: bool) -> str:
     events = jump.events
     rose = f"The probability rose from {before.probability:.0%} to {after.probability:.0%}"
     during = f" Active faults: {', '.join(jump.during)}." if jump.during else ""
-    faults = tuple(it.fault for it in events if it.kind == "fault")
+    faults = tuple(event.fault for event in events if event.kind == "fault")
     if not simulated and len(faults) > 1:
         return f"{rose} with the faults {joined(faults, 'and')}."
-    if events and (not simulated or after.at_ns - before.at_ns <= NARROW_NS):
+    is_narrow = after.at_ns - before.at_ns <= NARROW_NS
+    if events and (not simulated or is_narrow):
         return f"{rose} at {instant(events[0].at_ns)}, when {events[0].words}.{during}"
     period = f"{rose} between {instant(before.at_ns)} and {instant(after.at_ns)}."
     if len(faults) > 1:
