@@ -85,15 +85,18 @@ class Ballots(Rules):
         self._grants[line["pre"]] += 1
 
     def reason(self, voters: set[str], candidate: str, *, pre: bool) -> list[Hint]:
-        """The traits that all these refusals have, and no granted request."""
-        refused = [self._traits.get((it, candidate, pre), {}) for it in sorted(voters)]
-        found = {
+        """Hints at the traits that the refusals of all ``voters`` have, and no granted request."""
+        refusals = [self._traits.get((voter, candidate, pre), {}) for voter in sorted(voters)]
+        if not refusals:
+            return []
+        suspect = {
             trait: words
-            for trait, words in (refused[0] if refused else {}).items()
-            if trait not in self._granted[pre] and all(trait in it for it in refused)
+            for trait, words in refusals[0].items()
+            if trait not in self._granted[pre] and all(trait in refusal for refusal in refusals)
         }
-        usual = [*found] if self._grants[pre] >= LEAST_GRANTS else []
-        shared = [it for it in RARE if it in found] or usual
+        shown = [trait for trait in RARE if trait in suspect]
+        if not shown and self._grants[pre] >= LEAST_GRANTS:
+            shown = [*suspect]
         lead = "A likely reason, which was true of no granted request, is that"
-        hints = [Hint(it, Strength.USUAL, f"{lead} {found[it]}.") for it in shared]
+        hints = [Hint(trait, Strength.USUAL, f"{lead} {suspect[trait]}.") for trait in shown]
         return hints if len(hints) <= MOST_TRAITS else []

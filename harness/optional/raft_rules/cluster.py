@@ -122,14 +122,16 @@ class Cluster(Replay[Node]):
     def is_followed(self, entries: range, *, are_dropped: bool = False) -> bool:
         """Whether the write of the proof has one of these indices.
 
-        Other writes can get the same index, so it must be in progress, unless they ``are_dropped``.
+        Other writes can get the same index, so the write must also be in progress now. For entries
+        that ``are_dropped``, it is enough that the write has begun.
         """
         write = self.followed
         now_ns = self.current[0]
         if write is None or write.position is None or write.position not in entries:
             return False
+        has_begun = write.start - self.uncertainty_ns <= now_ns
         has_ended = now_ns > (write.end or 0) + self.uncertainty_ns
-        return write.start - self.uncertainty_ns <= now_ns and (are_dropped or not has_ended)
+        return has_begun and (are_dropped or not has_ended)
 
     def committed_term(self, index: int) -> int | None:
         """The term of the committed entry at ``index``, if it is known."""
@@ -140,11 +142,14 @@ class Cluster(Replay[Node]):
         return self.saved.checksum(index, self.committed_term(index) or 0)
 
     def emptied(self, node: Node, names: Iterable[str]) -> list[str]:
-        """Those of ``names`` that lost their disk after the configuration of ``node`` was made."""
+        """The nodes in ``names`` that lost their disk after ``node``'s configuration was made."""
         index = node.configs[-1][0] if node.configs else 0
-        made = self.configs.get((index, node.log.term(index) or self.committed_term(index) or 0))
-        lost = {name: self.nodes[name].emptied for name in names if name in self.nodes}
-        return [name for name, t in lost.items() if made and t is not None and t > made[1]]
+        term = node.log.term(index) or self.committed_term(index) or 0
+        if (index, term) not in self.configs:
+            return []
+        _, appended_ns = self.configs[index, term]
+        emptied_at = {name: self.nodes[name].emptied for name in names if name in self.nodes}
+        return [name for name, t in emptied_at.items() if t is not None and t > appended_ns]
 
     def on_boot(self, _t: int, node: Node, line: Fields) -> None:
         """Forgets the files of a lost disk."""
@@ -157,7 +162,7 @@ class Cluster(Replay[Node]):
         node.files.started(node.log.snapshot, node.log.last)
 
     def on_role(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a ``role`` line."""
+        """Notes that a leader has stepped down, or remembers a new leader with its log."""
         node.stepped_down |= node.role == "leader"
         if line["role"] == "leader" and (term := line["term"]) not in self.leaders:
             log = node.log
@@ -199,7 +204,7 @@ class Cluster(Replay[Node]):
         node.files.replace_entries(first, last)
 
     def after_durable(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a new configuration."""
+        """Notes a configuration that its own leader has just saved."""
         if node.configs and node.configs[-1][0] >= line["from"]:
             index, voters = node.configs[-1]
             if leader := self.led_by(node.name, node.log.term(index) or 0):
@@ -210,7 +215,7 @@ class Cluster(Replay[Node]):
         node.files.compacted(line["index"])
 
     def after_config(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a ``config`` line."""
+        """Notes a configuration that a leader has appended, but not yet saved."""
         if node.role == "leader" and line["index"] > node.log.last:
             self._note_config(t, node.configs[-1], node.term)
 
@@ -222,7 +227,7 @@ class Cluster(Replay[Node]):
                 insort(self.committed_configs, config)
 
     def after_commit(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a ``commit`` line."""
+        """Notes the entries and configurations that a leader is the first to commit."""
         leader = self.led_by(node.name, node.term if node.role == "leader" else line["term"])
         if leader is None:
             return
@@ -230,8 +235,9 @@ class Cluster(Replay[Node]):
             self.top = index
             if term := leader.term_at(index):
                 self.commits[index] = Commit(term, t, leader)
-                if made := self.configs.get((index, term)):
-                    self.committed_configs.append((index, made[0]))
+                if config := self.configs.get((index, term)):
+                    voters, _ = config
+                    self.committed_configs.append((index, voters))
 
 
 MOST_UNSAVED = 100_000

@@ -132,39 +132,50 @@ class Coincidences(Rules):
         return replace(first, hints=(*first.hints, *events))
 
     def _shared(self, moments: Sequence[Moment]) -> list[Hint]:
-        """The rare events that best fit these moments."""
-        roles = {self._leads(it) for it in moments}
-        samples = [it for it in self._samples if self._leads(it) in roles]
+        """Hints at the events that came before the first moment and most of the others.
+
+        The samples in the same role (leader or not) show how likely that is by chance.
+        """
+        roles = {self._leads(moment) for moment in moments}
+        samples = [sample for sample in self._samples if self._leads(sample) in roles]
         if len(samples) < LEAST_SAMPLES:
             return []
+        first_node, _ = moments[0]
         found = []
-        for did in self._times[moments[0][0]]:
+        for event in self._times[first_node]:
             for when, window in WINDOWS.items():
-                hits = [(it[0], self._before(it, did, window)) for it in moments]
-                fitting = [it for it in hits if it[1] is not None]
+                hits = [(moment[0], self._before(moment, event, window)) for moment in moments]
+                fitting = [(node, t) for node, t in hits if t is not None]
                 if hits[0] not in fitting or len(fitting) < AGREEMENT * len(hits):
                     continue
+                occurrences = len({*fitting})
                 # A single case fits one of all events and windows too easily.
-                is_single = len({*fitting}) == 1 and window > STEP_NS
-                if is_single or (window == inf and did not in LASTING):
+                is_single = occurrences == 1 and window > STEP_NS
+                if is_single or (window == inf and event not in LASTING):
                     continue
-                usual = sum(self._before(it, did, window) is not None for it in samples)
-                chance = ((usual + 1) / (len(samples) + 1)) ** len({*fitting})
-                found.append((chance, when, did, len({*fitting})))
+                by_chance = sum(self._before(it, event, window) is not None for it in samples)
+                chance = ((by_chance + 1) / (len(samples) + 1)) ** occurrences
+                found.append((chance, when, event, occurrences))
         best: dict[str, str] = {}
-        for chance, when, did, count in sorted(found):
+        for chance, when, event, occurrences in sorted(found):
             if chance < CHANCE:
-                cases = f", as in {counted(count - 1, 'more case')}" if count > 1 else ""
-                best.setdefault(did, f"{when}, {moments[0][0]} had {EVENTS[did]}{cases}.")
-        return [Hint(did, Strength.USUAL, text) for did, text in best.items()][:MOST_EVENTS]
+                cases = (
+                    f", as in {counted(occurrences - 1, 'more case')}" if occurrences > 1 else ""
+                )
+                best.setdefault(event, f"{when}, {first_node} had {EVENTS[event]}{cases}.")
+        return [Hint(event, Strength.USUAL, text) for event, text in best.items()][:MOST_EVENTS]
 
     def _leads(self, moment: Moment) -> bool:
         return bisect_right(self._leading[moment[0]], moment[1]) % 2 == 1
 
     def _before(self, moment: Moment, did: str, window: float) -> int | None:
-        """The time of the last such event within a window before a moment, unless it restarted."""
+        """The time of the node's last event ``did`` before a moment.
+
+        None if the event is older than ``window``, or if the node has restarted since.
+        """
         node, t = moment
-        last, started = (self._last(node, it, t) for it in (did, "boot"))
+        last = self._last(node, did, t)
+        started = self._last(node, "boot", t)
         is_recent = last is not None and t - last <= window and (started or -inf) <= last
         return last if is_recent else None
 

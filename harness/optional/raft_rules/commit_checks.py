@@ -37,16 +37,22 @@ def unchecked_commits(record: RunRecord, until_ns: int) -> list[Breach]:
 
 
 def _outdated(transaction: Operation, changes: dict[Value, list[Change]]) -> Iterator[Breach]:
+    """Yields a breach for each read that lacks the last of the earlier ``changes`` to its key."""
     steps = [*steps_of(transaction)]
     for place, (name, key, seen) in enumerate(steps):
-        own = [at for at, it in enumerate(steps) if it[0] in WRITES and it[1] == key]
-        if name != "r" or not changes.get(key) or (own and own[0] < place):
+        own_writes = [at for at, step in enumerate(steps) if step[0] in WRITES and step[1] == key]
+        follows_own_write = own_writes and own_writes[0] < place
+        if name != "r" or not changes.get(key) or follows_own_write:
             continue
         *earlier, (last, index) = changes[key]
-        # Any other value may be that of a transaction without an answer.
-        is_old = seen is None or any(seen == it for it, _ in earlier)
-        if last not in seen if isinstance(seen, tuple) else is_old and seen != last:
+        if isinstance(seen, tuple):
+            lacks_last = last not in seen
+        else:
+            # Any other value may be that of a transaction without an answer.
+            is_old = seen is None or any(seen == value for value, _ in earlier)
+            lacks_last = is_old and seen != last
+        if lacks_last:
             did = f"a transaction was committed as entry {transaction.position}. Its read of key "
             did += f"{show(key)} lacks {show(last)}, which entry {index} had written."
-            hints = hint("only-read", not own, "The transaction had only read this key.")
+            hints = hint("only-read", not own_writes, "The transaction had only read this key.")
             yield Breach(Rule.CHECK_CONFLICTS, end_of(transaction), None, did, hints)

@@ -61,7 +61,8 @@ class Commits(Rules):
         if decrease(node, line):
             self.report(Rule.COMMIT_GROWS, f"went from commit index {node.commit} to {index}.")
         # A leader that commits its own removal may record its new role first.
-        if node.term not in self._led[node.name][-1:] or index <= self.cluster.top or not term:
+        has_led_term = node.term in self._led[node.name][-1:]
+        if not has_led_term or index <= self.cluster.top or not term:
             return
         if term < node.term:
             did = f"led term {node.term}, and committed entry {index} of term {term}."
@@ -84,9 +85,10 @@ class Commits(Rules):
         return {it.name for it in nodes if not it.booted or it.had(index, term)}
 
     def _count(self, node: Node, index: int, term: int) -> None:
+        """Reports a commit of an entry that no configuration in force had a majority for."""
         cluster = self.cluster
-        tried = quorums(node, index, cluster.nodes)
-        voters = tried[-1]
+        configs = quorums(node, index, cluster.nodes)
+        voters = configs[-1]
 
         def having() -> set[str]:
             if not cluster.has_messages:
@@ -95,24 +97,26 @@ class Commits(Rules):
             return self._reached(node, term, CONFIRMED, index) | own
 
         had = having()
-        lost = {*cluster.emptied(node, had)} if len(tried) == 1 else set()
+        lost = {*cluster.emptied(node, had)} if len(configs) == 1 else set()
         # A confirmation from before the loss of the disk counts.
         lost = {
             it for it in lost if not any(log.has(index, term) for log in cluster.nodes[it].lost)
         }
-        if is_majority(had - lost, *tried):
+        if is_majority(had - lost, *configs):
             return
         valid = (had - lost) & {*voters}
         earlier = (self._reached(node, it, CONFIRMED, index) for it in self._led[node.name][:-1])
-        others = {it: self._reached(node, term, it, index) for it in (LATE, REJECTED, SENT)}
-        others |= {"no-voter": {*had, node.name} - {*voters}, "unsynced": {node.name} & {*voters}}
-        others |= {"emptied": lost, "old-leadership": {name for it in earlier for name in it}}
+        invalid = {kind: self._reached(node, term, kind, index) for kind in (LATE, REJECTED, SENT)}
+        invalid["no-voter"] = {*had, node.name} - {*voters}
+        invalid["unsynced"] = {node.name} & {*voters}
+        invalid["emptied"] = lost
+        invalid["old-leadership"] = {name for followers in earlier for name in followers}
         did = "had confirmed it in this term" if cluster.has_messages else "had it on disk"
         self.report(
             Rule.COMMIT_QUORUM,
             f"committed entry {index} of term {term} when {share(valid, voters)} {did}.",
-            miscounted(others, valid, len(voters)),
-            unless=lambda: not cluster.has_messages and is_majority(had | having(), *tried),
+            miscounted(invalid, valid, len(voters)),
+            unless=lambda: not cluster.has_messages and is_majority(had | having(), *configs),
             entries=range(node.commit + 1, index + 1),
         )
 

@@ -50,6 +50,8 @@ MOST_LINES = 1_000_000
 """Only this many lines of the traces are read in search of a breach."""
 FURTHER_LINES = 50_000
 """The number of lines that are read after a breach. They show which hints are no coincidence."""
+LOOK_EVERY = 1024
+"""After the write of the proof, the replay looks for a breach once in this number of lines."""
 
 EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
 STALL_NS = 5 * SECOND
@@ -85,13 +87,13 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     # The second entry of a write that took effect twice can come after the wrong result.
     end = _last_answer(record, anomaly, until) if isinstance(special, Reads) else until
     complete = replay(record, cluster, [*rules, special], end)
-    found = [it for group in (*rules, special) for it in group.found.values()]
-    first = min(found, key=lambda it: it[0].t, default=None)
+    by_rule = [breaches for group in (*rules, special) for breaches in group.found.values()]
+    earliest = min(by_rule, key=lambda breaches: breaches[0].t, default=None)
     # A breach after the first violation in the traces may be a consequence of this violation.
-    violated = min((it.at_ns or 0 for it in _violations(record)), default=inf)
-    if first and first[0].t <= min(violated, until) + record.uncertainty_ns + STEP_NS:
-        return events.explain(_with_quorum(first, found))
-    if not complete or violated <= until or is_pre_vote:
+    violated_ns = min((it.at_ns or 0 for it in _violations(record)), default=inf)
+    if earliest and earliest[0].t <= min(violated_ns, until) + record.uncertainty_ns + STEP_NS:
+        return events.explain(_with_quorum(earliest, by_rule))
+    if not complete or violated_ns <= until or is_pre_vote:
         return None
     named = [it for it in cluster.nodes if it in anomaly.nodes]
     match special:
@@ -122,7 +124,10 @@ def _violations(record: RunRecord) -> list[Anomaly]:
 
 
 def _with_quorum(first: list[Breach], found: Sequence[list[Breach]]) -> list[Breach]:
-    """Elections and commits use the same quorum. If both lack one, a hint must fit both."""
+    """Returns ``first``, with other hints if both elections and commits lack a majority.
+
+    Both use the same quorum, so the quorum is then blamed, and only the hints that fit both stay.
+    """
     both = [it for it in found if it[0].rule in (Rule.ELECTION_QUORUM, Rule.COMMIT_QUORUM)]
     if len(both) < 2 or first not in both:
         return first
@@ -145,7 +150,10 @@ def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
     elif named:
         reads.explain(until)
     ends = {it.end for it in named}
-    return next((some for some in reads.found.values() if any(it.t in ends for it in some)), ())
+    for breaches in reads.found.values():
+        if any(breach.t in ends for breach in breaches):
+            return breaches
+    return ()
 
 
 def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]:
@@ -169,25 +177,27 @@ def replay(
     With ``reads_all``, the number of lines has no limit.
     """
     cluster.watch(cluster.saved, *rules, cluster)
-    error = record.uncertainty_ns
+    margin_ns = 2 * record.uncertainty_ns + STEP_NS
+    end_ns = until_ns + margin_ns
+    followed_ns = end_of(cluster.followed) + margin_ns if cluster.followed else -inf
     count = 0
-    most = inf if reads_all else MOST_LINES
-    end_ns = until_ns + 2 * error + STEP_NS
-    is_found = False
-    followed_ns = end_of(cluster.followed) + 2 * error + STEP_NS if cluster.followed else -inf
+    most_lines = inf if reads_all else MOST_LINES
+    has_breach = False
     try:
         with gc_disabled():
             for count, line in enumerate(merged(record.traces, record.machine_clocks)):
                 t = line.t - record.origin_ns
-                is_due = t > end_ns or (t > followed_ns and count % 1024 == 0)
-                if is_due and not (is_found or reads_all):
-                    is_found = any(it.found for it in rules)
-                    most = count + FURTHER_LINES if is_found else most
-                if count >= most or (t > end_ns and not is_found):
+                should_look = t > end_ns or (t > followed_ns and count % LOOK_EVERY == 0)
+                if should_look and not (has_breach or reads_all):
+                    has_breach = any(group.found for group in rules)
+                    if has_breach:
+                        most_lines = count + FURTHER_LINES
+                if count >= most_lines or (t > end_ns and not has_breach):
                     break
                 cluster.line(line)
     except (TraceDamage, OSError):
         return False  # The trace is damaged. What was found before the damage still counts.
-    if count < most:
+    is_complete = count < most_lines
+    if is_complete:
         cluster.settle(end_ns)
-    return count < most
+    return is_complete

@@ -49,8 +49,8 @@ class Disks(Rules):
         self._unsynced.pop(node.name, None)
         if first > log.last + 1:
             self.report(Rule.NO_GAPS, f"wrote entry {first} directly after entry {log.last}.")
-        follows = [first - 1, *(it[1] for it in line["log"])]
-        for (start, _, _), before in zip(line["log"], follows, strict=False):
+        previous_ends = [first - 1, *(end for _, end, _ in line["log"])]
+        for (start, _, _), before in zip(line["log"], previous_ends, strict=False):
             if start != before + 1:
                 did = f"wrote entry {start} directly after entry {before}. {node.summary()}"
                 self.report(Rule.LOG_MATCHING, did)
@@ -93,9 +93,10 @@ class Disks(Rules):
             self.on_snapshot(t, node, {"index": log.snapshot, "term": log.snapshot_term})
         if cut_short(self.record, node.name, t):
             return
-        if found := dict(self._differences(node, line, log)):
-            rule = next(iter(found))
-            did = " It also ".join(found.values())
+        broken = dict(self._differences(node, line, log))
+        if broken:
+            rule = next(iter(broken))
+            did = " It also ".join(broken.values())
             did += f" The restart followed {fault_words(fault)}." if fault else ""
             if fault and fault.nodes_with(Effect.DISK_EMPTIED):
                 self.report(Rule.NEW_IDENTITY, did)
@@ -106,14 +107,16 @@ class Disks(Rules):
                 self.report(rule, did, hints, dropped=range(log.last + 1, node.log.last + 1))
         if log.last > node.log.last:
             self._unsynced.setdefault(node.name, node.log.last + 1)
-        if (line["term"], line["vote"]) != (node.kept_term, node.kept_vote) and not found:
+        if (line["term"], line["vote"]) != (node.kept_term, node.kept_vote) and not broken:
             self._unsynced_votes.add(node.name)
 
     def _hints(self, t: int, node: Node, rule: Rule, missing: int) -> list[Hint]:
         """Why saved data is gone. ``missing`` is the index after the log that the server found."""
-        was_found = self._unsynced.get(node.name, missing + 1) <= missing <= node.log.last
         if rule in (Rule.DURABLE_TERM, Rule.DURABLE_VOTE):
             was_found = node.name in self._unsynced_votes
+        else:
+            first_unsynced = self._unsynced.get(node.name)
+            was_found = first_unsynced is not None and first_unsynced <= missing <= node.log.last
         text = "It had found this data after an earlier crash, and had never reported it as synced."
         hints = hint("found", was_found, text) + losses(self.record, node, t)
         if hints or rule is Rule.SAME_LOG:
@@ -136,24 +139,32 @@ class Disks(Rules):
             yield Rule.DURABLE_TERM, f"{did} its log has entries of term {newest}."
 
     def _other_entries(self, node: Node, log: DurableLog) -> Iterator[str]:
+        """Describes each entry in the ``log`` after a restart that differs from what was saved."""
         leader = self.cluster.leaders.get(node.term)
         for index, term in enumerate(log.terms, log.base + 1):
             known = self.cluster.saved.entries.get((index, term))
             did = f"started with entry {index} of term {term}"
-            ours = log.term(index - 1)
-            back = node.log.term(index) != term and (index, term) in self._removed[node.name]
-            if back and leader is not None and leader.term_at(index) not in (None, term):
+            before = log.term(index - 1)
+            came_back = node.log.term(index) != term and (index, term) in self._removed[node.name]
+            if came_back and leader is not None and leader.term_at(index) not in (None, term):
                 yield f"{did}, which it had removed."
             elif known and known.sum_differs(log.sums[index - log.base - 1]):
                 yield f"{did}, but with another content than it had written."
-            elif known and known.before_differs(ours):
-                yield f"{did} after one of term {ours}, but it follows one of term {known.before}."
+            elif known and known.before_differs(before):
+                did += f" after one of term {before}"
+                yield f"{did}, but it follows one of term {known.before}."
 
     def _has_lost_entries(self, node: Node, log: DurableLog) -> bool:
-        first = log.last + 1
+        """Whether the ``log`` after a restart ends before a saved entry that the node must keep.
+
+        The node must keep an entry that is committed, or that its leader has, too.
+        """
+        first_missing = log.last + 1
         leader = self.cluster.leaders.get(node.term)
         # If the last entry is a new one, it has replaced the missing ones.
-        replaced = node.log.term(log.last) not in (None, log.term(log.last))
-        term = node.log.term(first)
-        valid = term in (self.cluster.committed_term(first), leader and leader.term_at(first))
-        return term is not None and valid and not replaced
+        is_replaced = node.log.term(log.last) not in (None, log.term(log.last))
+        saved_term = node.log.term(first_missing)
+        committed_term = self.cluster.committed_term(first_missing)
+        leaders_term = leader.term_at(first_missing) if leader else None
+        must_stay = saved_term is not None and saved_term in (committed_term, leaders_term)
+        return must_stay and not is_replaced

@@ -53,12 +53,16 @@ class Elections(Rules):
         is_new = (term, vote) != kept
         if is_new and self.cluster.has_messages and (node.name, term, vote) not in self._asked:
             self.report(Rule.VOTE_ON_REQUEST, did)
-        end = self._ends.get((term, vote))
+        candidates_end = self._ends.get((term, vote))
+        if vote == node.name or candidates_end is None:
+            return
         # Entries of this term came after the vote, even if a snapshot has saved them before it.
-        if vote != node.name and end is not None and end < node.end < (term, 0):
+        if candidates_end < node.end < (term, 0):
             did = f"voted for {vote} in term {term}. Its log ended with {_entry(node.end)}, "
-            did += f"and that of {vote} with {_entry(end)}."
-            hints = hints + hint("longer", end[1] >= node.end[1], "The older log is not shorter.")
+            did += f"and that of {vote} with {_entry(candidates_end)}."
+            _, candidates_last = candidates_end
+            is_as_long = candidates_last >= node.log.last
+            hints = hints + hint("longer", is_as_long, "The older log is not shorter.")
             hints += hint("snapshot", not node.log.terms, "Its whole log was in its snapshot.")
             self.report(Rule.UP_TO_DATE, did, hints, lambda: self._ends[term, vote] >= node.end)
 
@@ -79,7 +83,9 @@ class Elections(Rules):
         """Checks that a candidate describes its log correctly."""
         claimed = line["last_term"], line["last"]
         if node.role == "candidate" and line["term"] == node.term == node.kept_term:
-            if claimed > node.end and (line["last"] <= node.log.last or claimed[0] >= node.term):
+            # A candidate may have received further entries of earlier terms, and not saved them.
+            may_be_unsaved = line["last"] > node.log.last and line["last_term"] < node.term
+            if claimed > node.end and not may_be_unsaved:
                 did = f"asked for votes with {_entry(claimed)}, but had only {_entry(node.end)}."
                 self.report(Rule.SEND_OWN_LOG, did)
             self._ends[node.term, node.name] = max(claimed, node.end)
@@ -127,6 +133,7 @@ class Elections(Rules):
             self._elected(node, term)
 
     def _elected(self, node: Node, term: int) -> None:
+        """Checks that a new leader had the votes of a majority, and is the only one of its term."""
         cluster = self.cluster
         key = (term, node.name)
         voters = cluster.voters(node)
@@ -137,10 +144,12 @@ class Elections(Rules):
             return {node.name, *known[key]}
 
         def valid() -> set[str]:
-            unseen = {it for it in voters if it not in self.record.traces}
-            return (votes() | unseen) & {*voters} - {*lost}
+            """The votes that count. A voter without a trace is assumed to have voted."""
+            untraced = {voter for voter in voters if voter not in self.record.traces}
+            return (votes() | untraced) & ({*voters} - {*lost})
 
-        if not (has_won := is_majority(valid(), voters)):
+        has_won = is_majority(valid(), voters)
+        if not has_won:
             others = {"no-voter": votes() - {*voters}, "emptied": votes() & {*lost}}
             # The first pre-votes have made it a candidate, so only later ones are suspect.
             others["pre-vote"] = {*self._pre_votes[key][len(voters) // 2 :]}
@@ -150,9 +159,12 @@ class Elections(Rules):
             did = f"became leader of term {term} with the votes of {share(valid(), voters)}."
             self.report(Rule.ELECTION_QUORUM, did, hints, lambda: is_majority(valid(), voters))
         other = cluster.saved.other_leader(term, node.name)
-        if other and has_won and (first := {*(other.voters or cluster.nodes)}) != {*voters}:
-            did = f"won term {term} among the voters {names(voters)}"
-            self.report(Rule.ONE_LEADER, f"{did}, and {other.node} among {names(first)}.")
+        if other and has_won:
+            other_voters = {*(other.voters or cluster.nodes)}
+            if other_voters != {*voters}:
+                did = f"won term {term} among the voters {names(voters)}"
+                did += f", and {other.node} among {names(other_voters)}."
+                self.report(Rule.ONE_LEADER, did)
 
     def got_append(self, _t: int, node: Node, line: Fields) -> None:
         """Notes the leader of a term, and that a leader has learned of a newer term."""

@@ -58,18 +58,17 @@ class Exits(Rules):
         if until - last <= STEP_NS or not before_start(self.record, node.name, last, until):
             return False
         record = self.record
-        own = {name: it for name, it in record.traces.items() if name == node.name}
-        lines = merged(own, clocks=record.machine_clocks)
-        boots = (it.t - record.origin_ns for it in lines if it.e == "boot")
+        own_trace = {name: trace for name, trace in record.traces.items() if name == node.name}
+        lines = merged(own_trace, clocks=record.machine_clocks)
+        boots = (line.t - record.origin_ns for line in lines if line.e == "boot")
         try:
-            booted = next((it for it in boots if it > until), None)
+            next_boot = next((t for t in boots if t > until), None)
         except (TraceDamage, OSError):
             return False  # The rest of the trace may have had a start.
-        return (
-            booted is None
-            or any(until < t < booted and name == node.name for t, name in exits(record))
-            or bool(destroyed_before(record, booted, node.name))
-        )
+        if next_boot is None:
+            return True
+        failed_again = any(until < t < next_boot and name == node.name for t, name in exits(record))
+        return failed_again or bool(destroyed_before(record, next_boot, node.name))
 
     def explain(self, node: Node, quoted: str, *, crashed: bool) -> Breach:
         """Why a server ended. ``quoted`` is what the finding quotes of its log."""
@@ -80,8 +79,9 @@ class Exits(Rules):
         hints = _exception(record.logs.get(name, ""), quoted)
         if crashed and not self._is_starting(node):
             if not hints:
-                is_named = any(it in quoted for it in node.files.present)
-                hints = losses(record, node, t) or rejected(node.files, quoted) * is_named
+                hints = losses(record, node, t)
+            if not hints and any(file in quoted for file in node.files.present):
+                hints = rejected(node.files, quoted)
             events = self._events.during(name, ended - STEP_NS, t)
             hints += hint("events", events, f"In its last step, it had {listed(events)}.")
             did = f"{name} died. {node.summary()}"
@@ -104,7 +104,8 @@ def _exception(log: str, quoted: str) -> list[Hint]:
         frames = [it for it in frames if not _STANDARD.search(it[0])] or frames
         if frames and error.strip()[:QUOTED] in quoted:
             calls = [f"{name} ({PurePath(file).name})" for file, name, _ in reversed(frames)]
-            at = f" at “{frames[-1][2][:QUOTED]}”" if frames[-1][2] else ""
+            _, _, source_line = frames[-1]
+            at = f" at “{source_line[:QUOTED]}”" if source_line else ""
             where = ", called by ".join(calls[: CALLERS + 1])
             return hint("exception", True, f"It raised “{error[:QUOTED]}”{at} in {where}.")
     return []

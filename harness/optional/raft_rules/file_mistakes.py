@@ -35,20 +35,25 @@ def losses(record: RunRecord, node: Node, t: int) -> list[Hint]:
 
 
 def whereabouts(files: Files, index: int | None) -> list[Hint]:
-    """What became of the file with a lost entry. Without ``index``, of that with term and vote."""
-    name = files.vote
-    if index is not None:
+    """A hint at what became of the file that had lost data.
+
+    The data is the entry at ``index``. If ``index`` is None, it is the term and the vote.
+    """
+    if index is None:
+        name = files.vote
+    else:
         name = next((it for first, last, it in files.entries if first <= index <= last), "")
     if file := files.present.get(name):
         text = f"It had synced this data to {name}, so the records or their recovery are wrong."
         return hint("unread", not file.is_passed, text)
-    removed = hint("removed", name, f"It had saved this data in {name}, and removed that file.")
+    if name:
+        return hint("removed", True, f"It had saved this data in {name}, and removed that file.")
     is_unwritten = index is None and files.present
-    return removed or hint("unwritten", is_unwritten, "It had appended this data to no file.")
+    return hint("unwritten", is_unwritten, "It had appended this data to no file.")
 
 
 def rejected(files: Files, error: str) -> list[Hint]:
-    """What a server had written to the place that its ``error`` names, or else its files."""
+    """Hints at the write of the byte that a server's ``error`` names. Else lists its last files."""
     position = _POSITION.search(error)
     for name, file in files.present.items():
         if position and name in error and (hints := _origin(name, file, int(position[1]))):

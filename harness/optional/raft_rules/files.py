@@ -82,7 +82,8 @@ class Files:
 
     def change(self, operation: str, name: str, size: int) -> None:
         """Notes a ``file`` line."""
-        self._reported = None if operation in ("append", "create") else self._reported
+        if operation in ("append", "create"):
+            self._reported = None
         if name != self._appended:
             self._pass()
         file = self.present.setdefault(name, File())
@@ -102,8 +103,9 @@ class Files:
                 file.synced = size
                 file.is_passed = False
             case "truncate":
-                saved = max((it.end for it in file.writes if it.saved), default=0)
-                if size < min(saved, file.synced) and file.writes[-1].life < self.life:
+                saved = max((write.end for write in file.writes if write.saved), default=0)
+                cuts_saved_bytes = size < min(saved, file.synced)
+                if cuts_saved_bytes and file.writes[-1].life < self.life:
                     self.destroyed.append(f"cut {name} from {saved:,} saved bytes to {size:,}")
                 file.size = size
                 file.synced = min(size, file.synced)
@@ -115,22 +117,27 @@ class Files:
     def missing(self) -> Iterator[str]:
         """The removals of files that no snapshot has replaced, as clauses."""
         # A new file may be a snapshot that is not in the trace yet.
-        excused = self._just_removed if self._has_created else {}
+        maybe_replaced = self._just_removed if self._has_created else {}
         for first, last, name in self.entries:
-            if name and name not in self.present and name not in excused:
+            if name and name not in self.present and name not in maybe_replaced:
                 yield f"removed {name} with the entries {first} to {last}"
-        kinds = {*map(kind_of, self.present)}
+        present_kinds = {*map(kind_of, self.present)}
         for name, file in self._just_removed.items():
-            if file.synced and name not in excused and kind_of(name) not in kinds:
+            if file.synced and name not in maybe_replaced and kind_of(name) not in present_kinds:
                 yield f"removed {name} before it had created the next such file"
 
     def _pass(self) -> None:
+        """Notes that the server has continued, if the file of the last append is not synced."""
         if file := self.present.get(self._appended):
             file.is_passed |= file.synced < file.size
 
     def saved(self, t: int, what: str) -> str:
-        """Notes that the server has reported a save. Returns the file that has it, if any."""
-        self._reported = t if self._reported is None else self._reported
+        """Notes that the server has reported a save, and returns the file of the last append.
+
+        Returns an empty name if that append belongs to an earlier save.
+        """
+        if self._reported is None:
+            self._reported = t
         self._has_created = False
         self._pass()
         if t - self._reported > TOGETHER_NS:
@@ -148,7 +155,7 @@ class Files:
         if entries:
             start, end, name = entries.pop()
             if name == self._appended and last >= first:
-                first = start
+                first = start  # The new entries continue the range of the same file.
             else:
                 entries.append((start, min(end, first - 1), name))
         if last >= first:

@@ -37,6 +37,7 @@ class Follower:
 
     ``senders`` are the terms of the leaders whose entries it has taken since its last save.
     ``stale`` is an append of an earlier term, if no other entries have arrived since the last save.
+    ``may_commit`` is the highest index that it is allowed to commit.
     """
 
     terms: defaultdict[int, Heard] = field(default_factory=lambda: defaultdict(Heard))
@@ -65,24 +66,27 @@ class Followers(Rules):
 
     def got_append(self, _t: int, node: Node, line: Fields) -> None:
         """Notes how far an append shows that the logs agree."""
-        own = self._of[node.name]
+        follower = self._of[node.name]
         prev = line["prev"]
         if line["term"] < node.term:
-            own.stale = line if line["entries"] and not own.senders else own.stale
+            if line["entries"] and not follower.senders:
+                follower.stale = line
             return
-        heard = own.terms[line["term"]]
+        heard = follower.terms[line["term"]]
         end = prev + line["entries"]
         heard.commit = max(heard.commit, line["commit"])
-        agreed = 0 if own.senders else self._agreed(node, line)
+        # With unsaved entries, the disk does not show what the follower has.
+        agreed = 0 if follower.senders else self._agreed(node, line)
         heard.agreed[prev] = min(agreed, heard.agreed.get(prev, agreed))
-        if prev <= max(heard.compared, node.commit) or self._has(node, prev, line["prev_term"]):
+        is_known_to_agree = prev <= max(heard.compared, node.commit)
+        if is_known_to_agree or self._has(node, prev, line["prev_term"]):
             heard.compared = max(heard.compared, end)
             if line["entries"]:
                 first = min(heard.offered.start, prev + 1) if heard.offered else prev + 1
                 heard.offered = range(first, max(heard.offered.stop, end + 1))
-                own.stale = None
-                own.senders.add(line["term"])
-        own.may_commit = max(own.may_commit, min(heard.compared, heard.commit))
+                follower.stale = None
+                follower.senders.add(line["term"])
+        follower.may_commit = max(follower.may_commit, min(heard.compared, heard.commit))
 
     def _agreed(self, node: Node, line: Fields) -> int:
         """The last entry up to the previous one of an append that is on both disks, or 0."""
@@ -90,8 +94,12 @@ class Followers(Rules):
         leader = self.cluster.leaders.get(line["term"])
         if node.log.term(prev) == line["prev_term"]:
             return int(prev)
-        indexes = range(min(prev - 1, node.log.last), node.log.snapshot, -1) if leader else ()
-        return next((it for it in indexes if leader and leader.term_at(it) == node.log.term(it)), 0)
+        if leader is None:
+            return 0
+        for index in range(min(prev - 1, node.log.last), node.log.snapshot, -1):
+            if leader.term_at(index) == node.log.term(index):
+                return index
+        return 0
 
     def _has(self, node: Node, index: int, term: int) -> bool:
         """Whether a node has an entry on its disk, or may have it in memory."""
@@ -129,13 +137,14 @@ class Followers(Rules):
         as_leader = self.cluster.led_by(node.name, term) and self._was_leading(node, index)
         if node.role == "leader" or as_leader or index <= node.commit:
             return
-        theirs = leader and leader.term_at(index)
+        leaders_term = leader and leader.term_at(index)
         heard = own.terms[node.term]
         did = f"raised its commit index from {node.commit} to {index}."
-        if differs := term and theirs and term != theirs:
-            did += f" Its entry {index} is of term {term}, and the leader's of term {theirs}."
-        follows = heard.agreed or not node.stepped_down
-        if self.cluster.has_messages and follows and index > own.may_commit:
+        differs = term and leaders_term and term != leaders_term
+        if differs:
+            did += f" Its entry {index} is of term {term}, and the leader's of term {leaders_term}."
+        acts_as_follower = heard.agreed or not node.stepped_down
+        if self.cluster.has_messages and acts_as_follower and index > own.may_commit:
             did += f" The logs were known to agree up to entry {max(heard.compared, node.commit)}, "
             did += f"and the appends of term {node.term} had a commit index of {heard.commit}."
             self.report(Rule.COMMIT_MATCHED, did)
@@ -162,7 +171,8 @@ class Followers(Rules):
         heard.confirmed = index
         theirs = leader.term_at(index)
         ours = node.log.term(index)
-        if index <= node.log.snapshot or (ours is not None and theirs in (None, ours)):
+        has_leaders_entry = ours is not None and theirs in (None, ours)
+        if index <= node.log.snapshot or has_leaders_entry:
             return
         has = f"its disk had an entry of term {ours} there, and the leader one of term {theirs}"
         if ours is None:
@@ -187,13 +197,16 @@ class Followers(Rules):
             f"rejected an append after entry {prev} and pointed to entry {index}, although it had "
         )
         did += f"the leader's entries up to {max(agreed, heard.confirmed)}. {node.summary()}"
-        if max(node.commit, node.log.snapshot) < prev <= heard.confirmed:
+        had_confirmed_prev = max(node.commit, node.log.snapshot) < prev <= heard.confirmed
+        points_before_agreed = node.commit <= index < agreed and agreed > node.log.snapshot
+        append_fits = 0 < agreed == prev >= node.commit
+        if had_confirmed_prev:
             self.report(Rule.KEEP_MATCHED, did)
-        elif node.commit <= index < agreed and agreed > node.log.snapshot:
+        elif points_before_agreed:
             # Some followers point to the end of an earlier term, so that the leader skips more.
             if agreed == prev or index == node.commit:
                 self.report(Rule.KEEP_MATCHED, did)
-        elif 0 < agreed == prev >= node.commit:
+        elif append_fits:
             self.report(Rule.ACCEPT_APPEND, did)
 
     def on_durable(self, _t: int, node: Node, line: Fields) -> None:
@@ -212,8 +225,9 @@ class Followers(Rules):
         if stale and is_foreign and last == stale["prev"] + stale["entries"]:
             did = f"was in term {node.term}, and wrote {span(first, last)} from an append of term"
             self.report(Rule.REJECT_OLD_TERM, f"{did} {stale['term']}.")
-        drops = last < log.last and leader and leader.term_at(last + 1) == log.term(last + 1)
-        if drops and all(log.term(end) in (None, term) for _, end, term in runs):
+        is_shortened = last < log.last
+        drops_matched = is_shortened and leader and leader.term_at(last + 1) == log.term(last + 1)
+        if drops_matched and all(log.term(end) in (None, term) for _, end, term in runs):
             did = f"removed {span(last + 1, log.last)} without a conflict."
             self.report(Rule.KEEP_MATCHED, did, dropped=range(last + 1, log.last + 1))
 

@@ -24,6 +24,8 @@ from harness.optional.raft_rules.rule import Breach, hint
 
 SEARCH_S = 2.0
 QUOTED = 60
+TICKS_PER_ENTRY = 4
+"""The time that each entry gets in place of real time: two ticks for a write, two for its reads."""
 
 
 class LogOrder:
@@ -78,16 +80,23 @@ class LogOrder:
         return f" The last change was “{last.words()[:QUOTED]}”, as entry {last.position}."
 
     def _judge(self, possible: Collection[Operation]) -> Judged | None:
+        """Checks the operations against the model, each at the time of its entry.
+
+        Returns None if there is no model for them, or if an answer lacks its index.
+        """
         known = self._operations.values()
         if self._model is None or any(
             it.outcome is Outcome.OK and it.position is None for it in known
         ):
             return None
         unknown = [it for it in known if it.outcome is Outcome.INFO and it.call.function.changes]
-        first = max(self._operations, default=0) + 1
+        unused_index = max(self._operations, default=0) + 1
         operations = [
             *(_at_its_entry(it) for it in known if it.position is not None),
-            *(self._open(it, first + place) for place, it in enumerate((*unknown, *possible))),
+            *(
+                self._open(it, index)
+                for index, it in enumerate((*unknown, *possible), unused_index)
+            ),
         ]
         operations.sort(key=lambda it: it.start)
         try:
@@ -99,11 +108,14 @@ class LogOrder:
     def _open(self, write: Operation, index: int) -> Operation:
         """A write that may be any entry that was committed after its call."""
         place = bisect_right(self._commits, (write.start, 0))
-        start = 4 * self._commits[place - 1][1] if place else 0
+        last_committed = self._commits[place - 1][1] if place else 0
+        start = TICKS_PER_ENTRY * last_committed
         return Operation(index, write.process, write.call, Outcome.INFO, start, None)
 
 
 def _at_its_entry(operation: Operation) -> Operation:
-    """A read comes after the entry whose index it has."""
-    start = 4 * (operation.position or 0) + 2 * (operation.call.function.reads)
+    """Moves an operation to the time of its entry. A read comes after the entry's write."""
+    start = TICKS_PER_ENTRY * (operation.position or 0)
+    if operation.call.function.reads:
+        start += TICKS_PER_ENTRY // 2
     return replace(operation, start=start, end=start + 1)

@@ -37,10 +37,13 @@ class Members(Rules):
         if change is None or leader is None or leader.node != node.name:
             return
         previous, new = change
-        changed = {*previous[1]} ^ {*new[1]}
+        previous_index, previous_voters = previous
+        _, new_voters = new
+        changed = {*previous_voters} ^ {*new_voters}
         inherited = leader.log.last
+        is_previous_uncommitted = previous_index > max(node.commit, inherited)
         did = f"appended {_words(new)} after {_words(previous)}, with commit index {node.commit}."
-        if previous[0] > max(node.commit, inherited) or len(changed) > 1:
+        if is_previous_uncommitted or len(changed) > 1:
             self.report(Rule.ONE_CHANGE, did)
         elif node.commit <= inherited and changed:
             self.report(Rule.CHANGE_OWN_TERM, f"{did} Its term began with entry {inherited + 1}.")
@@ -65,33 +68,46 @@ class Members(Rules):
             self._compare(node, node.configs[-1], None, index)
 
     def _expected(self, log: DurableLog | None, last: int) -> Config | None:
-        """The last configuration in a log. Without one, the last committed one up to ``last``."""
+        """The configuration that a node must use. None if it is unknown.
+
+        It is the last one in ``log``, or else in the log's snapshot. If ``log`` is None, it is the
+        last committed one up to the index ``last``.
+        """
         cluster = self.cluster
         if log is not None:
-            own = [
-                it for it in cluster.configs if it[0] > log.snapshot and log.term(it[0]) == it[1]
+            in_log = [
+                (index, term)
+                for index, term in cluster.configs
+                if index > log.snapshot and log.term(index) == term
             ]
-            if own:
-                return max(own)[0], cluster.configs[max(own)][0]
+            if in_log:
+                index, term = max(in_log)
+                voters, _ = cluster.configs[index, term]
+                return index, voters
             last = log.snapshot
         place = bisect_right(cluster.committed_configs, last, key=lambda it: it[0])
         return cluster.committed_configs[place - 1] if place and last <= cluster.top else None
 
     def _compare(self, node: Node, used: Config, log: DurableLog | None, last: int) -> None:
+        """Reports a node that has ``used`` another configuration than :meth:`_expected`."""
         expected = self._expected(log, last)
         if expected is None or node.name in self._wrong:
             return
-        if (expected[0], {*expected[1]}) == (used[0], {*used[1]}):
+        expected_index, expected_voters = expected
+        used_index, used_voters = used
+        if expected_index == used_index and {*expected_voters} == {*used_voters}:
             return
-        known = any(index == used[0] for index, _ in self.cluster.configs)
-        if used[0] > expected[0] and not known:
+        is_known = any(index == used_index for index, _ in self.cluster.configs)
+        is_newer = used_index > expected_index
+        if is_newer and not is_known:
             return  # The trace of its leader does not show this configuration.
         self._wrong.add(node.name)
         did = f"used {_words(used)}. Up to its entry {last}, the last one is {_words(expected)}."
         # A node applies more than it has committed only when it installs a snapshot.
         covered = last if log is None and last > node.commit else (log or node.log).snapshot
-        hints = hint("snapshot", expected[0] <= covered, f"Its snapshot ended at entry {covered}.")
-        hints += hint("removed", used[0] > expected[0], "The one that it used is not in its log.")
+        is_in_snapshot = expected_index <= covered
+        hints = hint("snapshot", is_in_snapshot, f"Its snapshot ended at entry {covered}.")
+        hints += hint("removed", is_newer, "The one that it used is not in its log.")
         self.report(Rule.LAST_CONFIG, did, hints, lambda: self._expected(log, last) != expected)
 
 

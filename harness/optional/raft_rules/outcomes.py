@@ -14,6 +14,7 @@ from harness.optional.raft_rules.properties import Rule
 from harness.optional.raft_rules.requests import Requests
 from harness.optional.raft_rules.rule import STEP_NS, Breach, Hint, hint
 from harness.optional.raft_rules.states import States
+from harness.traces.shapes import Fields
 
 TWICE = (
     findings.SURPLUS,
@@ -23,6 +24,9 @@ TWICE = (
     findings.DELIVERED_TWICE,
 )
 """Findings that occur when a request takes effect twice."""
+
+NEWEST_ELEMENTS = 3
+"""In the read of a list or set, this many last elements are compared with the log."""
 
 
 class Outcomes:
@@ -76,23 +80,22 @@ class Outcomes:
     def _refused(self) -> Iterator[Breach]:
         """A write was definitely refused, but its entry is committed."""
         requests = self._requests
-        # A request with several answers was sent again, and another attempt may be in the log.
-        refusals = [
-            (t, node, line, index)
-            for content, answers in requests.answers.items()
-            if len(answers) == 1 or not requests.has_sessions
-            for t, node, line in answers
-            if line["definite"] and not line["index"]
-            for index in requests.indexes.get(content, ())
-            if index not in self._known
-        ]
+        refusals: list[tuple[int, str, Fields, int]] = []
+        for content, answers in requests.answers.items():
+            # A request with several answers was sent again, and another attempt may be in the log.
+            if requests.has_sessions and len(answers) != 1:
+                continue
+            for t, node, line in answers:
+                if line["definite"] and not line["index"]:
+                    indexes = requests.indexes.get(content, ())
+                    refusals += [(t, node, line, it) for it in indexes if it not in self._known]
         for write in (it for it in self._changes if it.outcome is Outcome.FAIL):
             if not (requests.has_sessions or write in self._named):
                 continue
             for t, node, line, index in refusals:
-                own = (node, line["error"]) == (write.node, write.error)
+                is_same_answer = (node, line["error"]) == (write.node, write.error)
                 commit = self._cluster.commits[index]
-                if own and write.start <= min(t, commit.t) and t <= end_of(write):
+                if is_same_answer and write.start <= min(t, commit.t) and t <= end_of(write):
                     did = f"{node} refused “{write.words()}” ({write.error}), "
                     did += f"but the write was committed as entry {index}."
                     hints = self._way(write, index) + self._stepped_down(node, commit.term, t)
@@ -135,9 +138,13 @@ class Outcomes:
         """A request is in the log twice, and both entries took effect."""
         for write, first, second in self._repeated():
             changed = self._states.changed_by(second)
-            if changed is None:
-                changed = self._anomaly.kind in TWICE or write.position == second
-                changed = changed or self._was_read(write, first, second) or self._explains(write)
+            if changed is None:  # The traces do not show it, but the results may.
+                changed = (
+                    self._anomaly.kind in TWICE
+                    or write.position == second
+                    or self._was_read(write, first, second)
+                    or self._explains(write)
+                )
             # Without a session, the second entry can fail just because the first one took effect.
             fails = write.error == MISMATCH and write.position == second
             if changed or (fails and not self._requests.has_sessions):
@@ -171,15 +178,16 @@ class Outcomes:
 
     def _uncommitted(self) -> Iterator[Breach]:
         """A read returned the value of a write that its node had not applied."""
-        for read in (
-            it for it in self._named if it.call.function.reads and it.position is not None
-        ):
-            several = isinstance(read.result, tuple)
-            kinds = ("append", "add") if several else ("write", "put", "cas")
+        for read in self._named:
+            if not read.call.function.reads or read.position is None:
+                continue
+            is_collection = isinstance(read.result, tuple)
+            kinds = ("append", "add") if is_collection else ("write", "put", "cas")
             possible = [
                 it for it in self._changes if it.call.f in kinds and it.start < end_of(read)
             ]
-            newest = read.result[-3:] if isinstance(read.result, tuple) else (read.result,)
+            result = read.result
+            newest = result[-NEWEST_ELEMENTS:] if isinstance(result, tuple) else (result,)
             for value in newest:
                 writes = [it for it in possible if written(it) == value and it.error != MISMATCH]
                 if writes and all((it.position or 0) > (read.position or 0) for it in writes):
@@ -191,27 +199,39 @@ class Outcomes:
         """A result contradicts the entries before it, whichever doubtful writes took effect."""
         requests = self._requests
         repeated = [*self._repeated()]
-        possible = [it[0] for it in repeated if self._states.changed_by(it[2]) is not False]
-        last = ((it, answers[-1][2]) for it, answers in requests.answers.items())
-        refused = (it for it, answer in last if answer["definite"] and not answer["index"])
-        is_stray = self._culprit is not None and self._has_stray_entry(self._culprit)
-        if is_stray or not requests.indexes.keys().isdisjoint(refused):
-            possible += [it for it in self._changes if it.outcome is not Outcome.INFO]
-        if wrong := self._order.first_wrong(possible):
-            copies = (it[2] for it in repeated if it[0] is wrong and it[1] == wrong.position)
+        doubtful = [
+            write for write, _, second in repeated if self._states.changed_by(second) is not False
+        ]
+        last_answers = ((content, answers[-1][2]) for content, answers in requests.answers.items())
+        refused = (it for it, answer in last_answers if answer["definite"] and not answer["index"])
+        has_stray = self._culprit is not None and self._has_stray_entry(self._culprit)
+        if has_stray or not requests.indexes.keys().isdisjoint(refused):
+            doubtful += [it for it in self._changes if it.outcome is not Outcome.INFO]
+        if wrong := self._order.first_wrong(doubtful):
+            copies = (
+                second
+                for write, first, second in repeated
+                if write is wrong and first == wrong.position
+            )
             yield self._order.describe(wrong, next(copies, None) if requests.has_sessions else None)
 
     def _computed(self) -> Iterator[Breach]:
-        """All writes to the key are in the log once, and the node had applied them."""
+        """Blames the anomaly's result if the model cannot judge it, and the log leaves no doubt.
+
+        This requires that all writes to the key took effect once, and that the node had applied one
+        of the anomaly's writes.
+        """
         culprit = self._culprit
         if culprit is None or any(it.position is None for it in self._named):
             return
         writes = (it for it in self._named if it != culprit and it.call.function.changes)
-        before = any((it.position or 0) <= (culprit.position or 0) for it in writes)
-        unknown = any(it.outcome is Outcome.INFO for it in self._changes)
-        again = any(self._states.changed_by(it[2]) is not False for it in self._repeated())
-        doubts = unknown or again or self._has_stray_entry(culprit)
-        if before and not doubts and self._order.is_legal() is None:
+        follows_write = any((it.position or 0) <= (culprit.position or 0) for it in writes)
+        has_unknown = any(it.outcome is Outcome.INFO for it in self._changes)
+        has_repeated = any(
+            self._states.changed_by(second) is not False for _, _, second in self._repeated()
+        )
+        is_doubtful = has_unknown or has_repeated or self._has_stray_entry(culprit)
+        if follows_write and not is_doubtful and self._order.is_legal() is None:
             yield self._order.describe(culprit, None)
 
     def _has_stray_entry(self, culprit: Operation) -> bool:

@@ -56,7 +56,7 @@ class Period(Rules):
         """Node → (peer, kind, whether it was sent, whether it has entries) → the last message."""
 
     def on_message(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a message."""
+        """Notes a message as the last one of its kind, and collects it if the period has begun."""
         is_sent = "to" in line
         peers = (line["to"] or [""]) if is_sent else [line["from"]]
         for peer in peers:
@@ -101,9 +101,10 @@ class Period(Rules):
         leader = self.cluster.leadership(node)
         since = leader.t if leader else node.started
         last = {}
-        for key, step in sorted(self._last[node.name].items(), key=lambda it: it[1][0]):
-            if key[1] in kinds and step[0] >= since and (peer is None or peer.name == key[0]):
-                last[key[1:]] = step
+        by_time = sorted(self._last[node.name].items(), key=lambda it: it[1][0])
+        for (other, kind, is_sent, has_entries), (t, line) in by_time:
+            if kind in kinds and t >= since and (peer is None or peer.name == other):
+                last[kind, is_sent, has_entries] = t, line
         return sorted(last.values(), key=lambda it: it[0])
 
     def breach(
@@ -120,10 +121,11 @@ class Period(Rules):
 
     @cached_property
     def _window(self) -> Window | None:
+        """The window with a healthy majority in which the period begins. None if it is unknown."""
         found = windows(self.record.faults, tuple(self.cluster.nodes), self.since_ns + 1)
-        return (
-            found[-1] if self.record.faults and found and found[-1].until > self.since_ns else None
-        )
+        if self.record.faults and found and found[-1].until > self.since_ns:
+            return found[-1]
+        return None
 
     @cached_property
     def healthy(self) -> list[Node]:

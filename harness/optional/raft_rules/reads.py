@@ -21,7 +21,15 @@ from harness.optional.raft_rules.rule import MOST, Breach, Hint, Rules, Strength
 from harness.traces.shapes import Fields
 
 Event = tuple[Any, ...]
-"""A time, and what happened then."""
+"""A time, and what happened then. The values after the time depend on the kind of the event:
+
+- ``role``: the role and the term.
+- ``voters``, ``commit``, ``round``: the voters, the commit index, or the round of a broadcast.
+- ``followed``: the follower, and the round and the term of its answer.
+- ``asked``: the id of a request for a read index.
+- ``was asked``, ``gave``: the node that has asked, and the id.
+- ``got``: the leader, the id and the read index.
+"""
 
 
 class Reads(Rules):
@@ -138,13 +146,24 @@ class Reads(Rules):
         if not answers:
             did = "It was a follower, and got no read index."
             return Breach(Rule.AWAIT_READ_INDEX, until, node, did)
-        asked = {number: t for t, number in self._during(node, "asked", since, until)}
-        own = [it for it in answers if it[2] in asked and asked[it[2]] <= it[0]]
-        if fitting := [it for it in own if it[3] <= (read.position or 0)]:
+        asked_at = {number: t for t, number in self._during(node, "asked", since, until)}
+
+        def is_own(answer: Event) -> bool:
+            """Whether the answer follows a request that the node sent during the read."""
+            t, _, number, _ = answer
+            return number in asked_at and bool(asked_at[number] <= t)
+
+        def was_applied(answer: Event) -> bool:
+            *_, read_index = answer
+            return bool(read_index <= (read.position or 0))
+
+        own = [answer for answer in answers if is_own(answer)]
+        if fitting := [answer for answer in own if was_applied(answer)]:
             return self._given(node, fitting[-1], index, since)
-        earlier = [it for it in answers if it not in own and it[3] <= (read.position or 0)]
+        earlier = [answer for answer in answers if answer not in own and was_applied(answer)]
         if earlier and not own:
-            did = f"It got only the answer to an earlier request, with index {earlier[-1][3]}."
+            _, _, _, given = earlier[-1]
+            did = f"It got only the answer to an earlier request, with index {given}."
             return Breach(Rule.FRESH_READ_INDEX, until, node, did)
         if earlier:
             return None  # Both mistakes fit.
@@ -186,15 +205,15 @@ class Reads(Rules):
         did = f"{name} led term {leader.term}, with commit index {commit}."
         if index is None:
             return Breach(Rule.READ_QUORUM, until, name, did, hints) if hints else None
-        newer = self.cluster.commits[index].leader
-        if newer.term > leader.term:
-            did += (
-                f" {newer.node} had led term {newer.term} for {show_ms(max(0, until - newer.t))}."
-            )
+        committer = self.cluster.commits[index].leader
+        if committer.term > leader.term:
+            duration = show_ms(max(0, until - committer.t))
+            did += f" {committer.node} had led term {committer.term} for {duration}."
             return Breach(Rule.READ_QUORUM, until, name, did, hints)
         if commit >= index:
             return Breach(Rule.FRESH_READ_INDEX, until, name, did)
-        if newer.term == leader.term or commit > leader.log.last:
+        has_committed_in_term = commit > leader.log.last
+        if committer.term == leader.term or has_committed_in_term:
             return None
         did += f" Its term began with entry {leader.log.last + 1}."
         if any(it.id == "unconfirmed" for it in hints):
@@ -205,10 +224,14 @@ class Reads(Rules):
         """Hints at what a leader took for the confirmation of a read. Empty if it had one."""
         name = leader.node
         voters = {*(self._last(name, "voters", until) or (0, ()))[1]}
-        number = (self._last(name, "round", since - 1) or (0, 0))[1]
+        _, round_before_read = self._last(name, "round", since - 1) or (0, 0)
         answers = self._during(name, "followed", since, until)
-        fresh = {it[1] for it in answers if it[2] > number and it[3] == leader.term}
-        old = {it[1] for it in answers} - fresh
+        fresh = {
+            follower
+            for _, follower, answered_round, term in answers
+            if answered_round > round_before_read and term == leader.term
+        }
+        old = {follower for _, follower, _, _ in answers} - fresh
         if not self.cluster.has_messages or is_majority(fresh | {name}, voters):
             return []
         few = f"Only {names(fresh | {name})} confirmed it, and the voters were {names(voters)}."
@@ -224,8 +247,9 @@ def old_reads(record: RunRecord, until_ns: int) -> list[tuple[Operation, int]]:
         for it in record.history.operations
         if it.outcome is Outcome.OK and it.position is not None and end_of(it) <= until_ns
     ]
-    ends = sorted(done, key=end_of)
-    seen = [*accumulate((it.position or 0 for it in ends), max, initial=0)]
+    by_end = sorted(done, key=end_of)
+    # Element n is the highest index that the first n operations to end have seen.
+    highest_seen = [*accumulate((it.position or 0 for it in by_end), max, initial=0)]
     reads = sorted((it for it in done if it.call.function.reads), key=lambda it: it.start)
-    pairs = ((it, seen[bisect_left(ends, it.start, key=end_of)]) for it in reads)
+    pairs = ((read, highest_seen[bisect_left(by_end, read.start, key=end_of)]) for read in reads)
     return [(read, index) for read, index in pairs if (read.position or 0) < index]

@@ -94,15 +94,15 @@ class Requests(Rules):
         index = line["index"]
         content = line["sum"]
         self.answers[content].append((t, node.name, line))
-        there = self.cluster.committed_sum(index)
-        if not there or there == content:
+        committed = self.cluster.committed_sum(index)
+        if not committed or committed == content:
             return
         self.catch_up()
         hints = self.way(content, node.name, node.started, t)
         for term in self.cluster.leaders:
             was_there = self.cluster.saved.checksum(index, term) == content
             hints += hint("replaced", was_there, f"The write had had this index in term {term}.")
-        own = min(self.indexes.get(content, ()), key=lambda it: abs(it - index), default=0)
-        hints += hint("elsewhere", own, f"The write itself is entry {own}.")
+        nearest = min(self.indexes.get(content, ()), key=lambda it: abs(it - index), default=0)
+        hints += hint("elsewhere", nearest, f"The write itself is entry {nearest}.")
         did = f"answered a write with the result of entry {index}, which has another request."
         self.report(Rule.OWN_RESULT, did, hints)

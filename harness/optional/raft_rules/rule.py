@@ -87,6 +87,7 @@ class Breach:
 
 
 def _line(line: Fields) -> str:
+    """A line of a trace in short form: its event, and its fields except the hidden ones."""
     what = line["e"]
     if what == "file":
         return f"{line['op']} {line['name']} (size {line['size']})"
@@ -103,22 +104,24 @@ def _line(line: Fields) -> str:
 
 
 def typical(breaches: Sequence[Breach]) -> Breach:
-    """The first breach with the hints that most breaches have, without its other hints.
+    """Chooses the breach that represents its rule, and removes the hints that few breaches share.
 
-    A breach with the write of the proof is preferred to earlier ones.
+    It is the first breach with the most of the shared hints. Among equals, a breach that concerns
+    the write of the proof is preferred to earlier ones.
     """
     counts = Counter((it.id, it.strength) for breach in breaches for it in breach.hints)
-    usual = {
+    shared = {
         name: strength
         for (name, strength), count in counts.items()
         if count >= AGREEMENT * len(breaches) or strength is Strength.SURE
     }
-    shown = {name for name, it in usual.items() if it is not Strength.WEAK} or {*usual}
-    first = max(
+    strong = {name for name, strength in shared.items() if strength is not Strength.WEAK}
+    shown = strong or {*shared}
+    best = max(
         breaches,
         key=lambda breach: (sum(it.id in shown for it in breach.hints), breach.is_of_proof),
     )
-    return replace(first, hints=[it for it in first.hints if it.id in shown])
+    return replace(best, hints=[it for it in best.hints if it.id in shown])
 
 
 def names(nodes: Collection[str]) -> str:

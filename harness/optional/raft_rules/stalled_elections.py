@@ -67,20 +67,20 @@ def failed_elections(period: Period, ballots: Ballots) -> Iterator[Breach]:
         yield Breach(Rule.RANDOM_TIMEOUTS, period.since_ns, None, did)
     # A node with an older log can win, too, if the nodes with newer logs are not needed.
     ranked = sorted(nodes, key=lambda it: (it.end, len(period.sent(it, "vote"))), reverse=True)
-    able = [it for it in ranked if period.is_majority(it, _not_newer(nodes, it))]
-    for node in able:
+    electable = [it for it in ranked if period.is_majority(it, _not_newer(nodes, it))]
+    for node in electable:
         asked = period.sent(node, "vote")
         if len(asked) >= SEVERAL and (hints := _obstacles(period, ballots, node, asked)):
             did = f"asked for votes {len(asked)} times with a log that can win."
             yield period.breach(Rule.ELECT, node, did, period.last(node, VOTES), hints)
-    for node in able:
+    for node in electable:
         if not period.sent(node, "vote") and not period.got(node, "append"):
             did = "heard no leader and had a log that can win, but never asked for votes."
             yield period.breach(Rule.CAMPAIGN, node, did, period.last(node, VOTES))
 
 
 def _candidates(period: Period, nodes: Iterable[Node]) -> defaultdict[int, set[str]]:
-    """Term → those of the nodes that have asked for real votes in it."""
+    """Returns, for each term, the ``nodes`` that have asked for real votes in it."""
     candidates: defaultdict[int, set[str]] = defaultdict(set)
     for line in (it for node in nodes for it in period.sent(node, "vote") if not it["pre"]):
         candidates[line["term"]].add(line["node"])
@@ -96,6 +96,7 @@ def _obstacles(period: Period, ballots: Ballots, node: Node, asked: list[Fields]
     cluster = period.cluster
     terms = {it["term"] for it in asked if not it["pre"]}
     voters = [it for it in cluster.nodes.values() if it.name in cluster.voters(node)]
+    # Pre-votes count only if the candidate has never asked for real votes.
     granted = {it["from"] for it in period.got(node, "vote-ok") if it["pre"] != bool(terms)}
     if period.is_majority(node, granted):
         text = f"With the votes of {names(granted)}, it had a majority."
@@ -104,17 +105,20 @@ def _obstacles(period: Period, ballots: Ballots, node: Node, asked: list[Fields]
     hints = hint("same-term", is_stuck, "It never began a new term.")
     claimed = asked[-1]["last_term"], asked[-1]["last"]
     hints += hint("claim", claimed < node.end, "It claimed an older log than it had.")
-    able = _not_newer([it for it in voters if period.got(it, "vote", sender=node)], node)
-    if not period.is_majority(node, able):
+    reached = [voter for voter in voters if period.got(voter, "vote", sender=node)]
+    may_grant = _not_newer(reached, node)
+    if not period.is_majority(node, may_grant):
         left_out = {it.name for it in voters if it in period.healthy and it is not node}
         left_out -= {name for it in asked for name in it["to"]}
         return hints + hint("unasked", left_out, f"It never asked {names(left_out)}.")
-    others = able - granted - {node.name}
-    ahead = {it for it in others if cluster.nodes[it].term > node.term}
+    missing = may_grant - granted - {node.name}
+    ahead = {name for name in missing if cluster.nodes[name].term > node.term}
     hints += hint("newer-term", ahead, f"It never adopted the newer term of {names(ahead)}.")
-    if terms and terms <= {*_candidates(period, (it for it in period.healthy if it is not node))}:
+    rivals = (it for it in period.healthy if it is not node)
+    if terms and terms <= {*_candidates(period, rivals)}:
         return hints  # The voters may have voted for another candidate each time.
-    refused = others & {it["from"] for it in period.got(node, "vote-no")}
+    refused = missing & {it["from"] for it in period.got(node, "vote-no")}
+    silent = missing - refused
     answers = hint("refused", refused, f"{names(refused)} refused.")
-    answers += hint("silent", others - refused, f"{names(others - refused)} did not answer.")
-    return answers + (hints or ballots.reason(others, node.name, pre=not terms))
+    answers += hint("silent", silent, f"{names(silent)} did not answer.")
+    return answers + (hints or ballots.reason(missing, node.name, pre=not terms))

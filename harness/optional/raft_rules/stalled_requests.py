@@ -15,7 +15,7 @@ CHANGES = ("learner", "promote", "remove")
 
 
 def uncommitted(period: Period, leader: Node) -> Iterator[Breach]:
-    """A leader does not commit, or a node does not apply."""
+    """A leader commits nothing that a majority has confirmed, or a node applies no commit."""
     last, commit, _ = period.before[leader.name]
     confirmed = {it["from"] for it in period.got(leader, "append-ok") if it["index"] >= last}
     is_due = period.is_majority(leader, confirmed) and not period.cluster.emptied(leader, confirmed)
@@ -23,8 +23,9 @@ def uncommitted(period: Period, leader: Node) -> Iterator[Breach]:
         did = f"committed nothing, although {names({leader.name, *confirmed})} had entry {last}."
         yield period.breach(Rule.COMMIT, leader, did, period.last(leader, APPENDS))
     for node in period.cluster.nodes.values():
-        _, known, applied = period.before[node.name]
-        if node.applied == applied < known and period.got(node, "append", "append-ok"):
+        _, committed, applied = period.before[node.name]
+        is_stuck = node.applied == applied < committed
+        if is_stuck and period.got(node, "append", "append-ok"):
             yield period.breach(Rule.APPLY, node, f"applied nothing after {applied}.", node.lines())
 
 
@@ -39,9 +40,10 @@ def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Brea
         did = f"refused {len(refused) + len(answered)} writes, and appended none."
         yield period.breach(Rule.SERVE_WRITES, leader, did, lines)
     requests.catch_up()
-    open_ = [it for it in period.got(leader, "forward") if (it["from"], it["id"]) not in answered]
+    forwards = period.got(leader, "forward")
+    unanswered = [it for it in forwards if (it["from"], it["id"]) not in answered]
     appended = {*requests.indexes, *leader.log.sums}
-    dropped = [it for it in open_ if it["sum"] not in appended]
+    dropped = [it for it in unanswered if it["sum"] not in appended]
     if len(dropped) >= SEVERAL:
         did = f"neither appended nor answered {len(dropped)} forwarded writes."
         hints = requests.way(dropped[-1]["sum"], dropped[-1]["from"], period.since_ns, inf)
@@ -52,7 +54,8 @@ def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Brea
         yield period.breach(Rule.SERVE_WRITES, leader, did, lines)
     reads = len(period.got(leader, "read"))
     if reads >= SEVERAL and not period.sent(leader, "read-ok") and leader.commit >= before.last:
-        rule = Rule.FIRST_ENTRY if leader.end[0] < leader.term else Rule.SERVE_READS
+        last_term, _ = leader.end
+        rule = Rule.FIRST_ENTRY if last_term < leader.term else Rule.SERVE_READS
         did = f"answered none of {reads} requests for a read index."
         yield period.breach(rule, leader, did, period.last(leader, (*READS, *APPENDS)))
 

@@ -38,7 +38,8 @@ def stalls(
         yield from elections.failed_elections(period, ballots)
     else:
         last, commit, _ = period.before[leader.name]
-        needed = period.cluster.voters(leader) if leader.commit == commit < last else ()
+        is_commit_stuck = leader.commit == commit < last
+        needed = period.cluster.voters(leader) if is_commit_stuck else ()
         others = [it for it in period.cluster.nodes.values() if it is not leader]
         for node in (it for it in others if it.name in (*waiting, *needed)):
             yield from followers.behind(period, leader, node)

@@ -29,10 +29,12 @@ class States(Rules):
         self._agreed: defaultdict[tuple[str, str], int] = defaultdict(int)
         """Two nodes → the last index at which they had the same state."""
         self._having: defaultdict[int, list[str]] = defaultdict(list)
+        """Index → the nodes that have reported the same state after it."""
         self._states = cluster.saved.states
         self._indexes: dict[str, int] = {}
         """Fingerprint → the first index at which it occurred."""
         self._loaded: defaultdict[str, tuple[int, str]] = defaultdict(lambda: (0, ""))
+        """Node → the index of the last snapshot that it has loaded, and a clause that says how."""
         self._pieces: defaultdict[str, list[Fields]] = defaultdict(list)
         """Node → the pieces of snapshots that it has received since it last installed one."""
         self._parts: defaultdict[int, list[Fields]] = defaultdict(list)
@@ -76,6 +78,7 @@ class States(Rules):
             pieces.clear()
 
     def _compare(self, t: int, node: Node, index: int, fingerprint: str) -> None:
+        """Compares a node's state with the first one at its index. Reports only one difference."""
         state = State(fingerprint, node.name, t, *self._loaded[node.name])
         first = self.cluster.saved.other_state(index, state)
         self._reported[node.name].append((index, t))
@@ -107,20 +110,22 @@ class States(Rules):
         other = next((it for it in lines if it["parts"] != lines[0]["parts"]), None)
         if other is None or any(it.id == "parts" for it in self._hints):
             return
-        original, loaded = ({it[0]: it[1:] for it in line["parts"]} for line in (lines[0], other))
+        first_parts = {part[0]: part[1:] for part in lines[0]["parts"]}
+        other_parts = {part[0]: part[1:] for part in other["parts"]}
         differences = []
-        for name in original | loaded:
-            (was, before) = original.get(name, (0, ""))
-            (now, after) = loaded.get(name, (0, ""))
-            if was != now:
-                differences.append(f"{now} {name} instead of {was}")
-            elif before != after:
+        for name in first_parts | other_parts:
+            first_count, first_content = first_parts.get(name, (0, ""))
+            other_count, other_content = other_parts.get(name, (0, ""))
+            if first_count != other_count:
+                differences.append(f"{other_count} {name} instead of {first_count}")
+            elif first_content != other_content:
                 differences.append(f"other contents in its {name}")
         text = f"The state of {other['node']} has {listed(differences)}."
         self._hints += hint("parts", differences, text)
 
     def _differ(self, t: int, index: int, state: State, first: State) -> None:
         """Reports two different states after an entry. Either of them can be the wrong one."""
+        # ``late`` is the state that began with the later snapshot.
         late, other = (state, first) if state.loaded >= first.loaded else (first, state)
         than = "it had before" if other.node == late.node else other.node
         did = f"{late.node} had another state after entry {index} than {than}."
@@ -128,9 +133,11 @@ class States(Rules):
             same = self._indexes.get(it.fingerprint, index)
             text = f"The state of {it.node} is the one after entry {same}."
             self._hints += hint("other-index", same != index, text)
-        start = self._states.get(late.loaded)
+        at_snapshot = self._states.get(late.loaded)
         is_newer = late.loaded > other.loaded
-        if late.loaded == index or (is_newer and start and start.loaded == late.loaded):
+        # The first known state at the snapshot's index came from a snapshot, not from entries.
+        is_unverified = at_snapshot and at_snapshot.loaded == late.loaded
+        if late.loaded == index or (is_newer and is_unverified):
             rule = Rule.SNAPSHOT_STATE
             did = f"{did} It had {late.how}."
             self._hints += self._of_snapshot(t, late)
@@ -167,9 +174,9 @@ class States(Rules):
 
     def _repetition(self, agreed: int, index: int) -> list[Hint]:
         """An entry after ``agreed`` that repeats an earlier request."""
-        sums = {self.cluster.committed_sum(at): at for at in range(agreed + 1, index + 1)}
+        index_by_sum = {self.cluster.committed_sum(at): at for at in range(agreed + 1, index + 1)}
         for at in range(index, 0, -1):
             content = self.cluster.committed_sum(at)
-            if content.strip("0") and sums.get(content, 0) > at:
-                return hint("repeated", True, f"Entry {sums[content]} repeats entry {at}.")
+            if content.strip("0") and index_by_sum.get(content, 0) > at:
+                return hint("repeated", True, f"Entry {index_by_sum[content]} repeats entry {at}.")
         return []

@@ -135,7 +135,10 @@ def first_mistake(record: RunRecord, anomaly: Anomaly) -> Breach | None:
 
 
 def _first_election_after(broken: Sequence[list[Breach]], cluster: Cluster) -> float:
-    """After a broken rule, a new leader may give the index of an answer to another entry."""
+    """The time of the first election after the first breach. Infinite if there is none.
+
+    From then on, a new leader may give the index of an answer to another entry.
+    """
     first_ns = max(0, min((breaches[0].t for breaches in broken), default=inf))
     return min((one.t for one in cluster.leaders.values() if one.t >= first_ns), default=inf)
 
@@ -143,19 +146,25 @@ def _first_election_after(broken: Sequence[list[Breach]], cluster: Cluster) -> f
 def _independent(
     broken: Sequence[list[Breach]], diverged_ns: float, error_ns: int
 ) -> list[Mistake]:
+    """Returns a mistake for each broken rule that no earlier mistake explains.
+
+    ``broken`` has the breaches of each rule. From ``diverged_ns`` on, the logs disagree, so even a
+    correct node may break a rule that is not about its own steps.
+    """
     found = list[Mistake]()
-    step_ns = error_ns + STEP_NS
+    margin_ns = error_ns + STEP_NS
     for breaches in sorted(broken, key=lambda breaches: breaches[0].t):
         rule = breaches[0].rule
         at_ns = breaches[0].t
-        origins = [one for one in found if _explains(one, rule)]
-        is_doubtful = rule not in _OF_OWN_STEPS and diverged_ns <= at_ns + step_ns
-        if is_doubtful:  # An early acknowledgement changes no log.
-            of_logs = (one for one in found if one.is_of_logs)
-            origins += [one for one in of_logs if one.breach.rule is not Rule.COMMIT_FIRST]
+        origins = [mistake for mistake in found if _explains(mistake, rule)]
+        may_be_consequence = rule not in _OF_OWN_STEPS and diverged_ns <= at_ns + margin_ns
+        if may_be_consequence:
+            of_logs = (mistake for mistake in found if mistake.is_of_logs)
+            # An early acknowledgement changes no log.
+            origins += [it for it in of_logs if it.breach.rule is not Rule.COMMIT_FIRST]
         if origins:
             origins[0].leads_to.add(rule.cause)
-        elif not is_doubtful or at_ns <= diverged_ns + step_ns:
+        elif not may_be_consequence or at_ns <= diverged_ns + margin_ns:
             found.append(Mistake(typical(breaches)))
     return found
 
@@ -168,16 +177,16 @@ def _explains(mistake: Mistake, rule: Rule) -> bool:
 def _wrong_results(record: RunRecord, until_ns: int) -> Iterator[Mistake]:
     """Compares the answers on each key that has a violation with the log, up to a time."""
     anomalies = [one for result in record.results for one in result.anomalies if one.operations]
-    of_keys = {
-        (one.kind, one.key): one
-        for one in reversed(anomalies)
-        if not one.transactions and one.kind not in (*STALLS, *EXITS, *_ONLY_RISKS)
+    first_by_kind_and_key = {
+        (anomaly.kind, anomaly.key): anomaly
+        for anomaly in reversed(anomalies)
+        if not anomaly.transactions and anomaly.kind not in (*STALLS, *EXITS, *_ONLY_RISKS)
     }
     record = _known_at(record, until_ns)
     cluster, events, requests, states = _observers(record)
-    if of_keys:
+    if first_by_kind_and_key:
         replay(record, cluster, [states, requests, events], until_ns, reads_all=True)
-    for anomaly in sorted(of_keys.values(), key=lambda one: one.at_ns or 0):
+    for anomaly in sorted(first_by_kind_and_key.values(), key=lambda one: one.at_ns or 0):
         breach = Outcomes(requests, states, anomaly, until_ns).explain()
         if breach and breach.rule is Rule.RIGHT_RESULT:  # A more exact rule may fit this answer.
             wrong = tuple(one.index for one in record.history.operations if one.end == breach.t)

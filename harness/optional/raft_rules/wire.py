@@ -14,6 +14,8 @@ from harness.traces.shapes import Fields
 CHECKSUMS = ("content", "sum")
 RECENT = 50
 """A changed message is compared with this many of its sender's last messages."""
+MOST_CHANGED_FIELDS = 2
+"""A message that differs from each of them in more fields is not reported."""
 
 
 class Wire(Rules):
@@ -23,6 +25,7 @@ class Wire(Rules):
         self._sent: defaultdict[tuple[str, str], dict[tuple[object, ...], None]] = defaultdict(dict)
         """(sender, kind) → the values of each message."""
         self._fields: dict[str, tuple[str, ...]] = {}
+        """Kind of message → the names of its values."""
 
     def on_message(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a message that is sent, and checks one that arrives."""
@@ -31,7 +34,8 @@ class Wire(Rules):
             self._fields[kind] = tuple(it for it in line if it not in ENVELOPE)
         fields = self._fields[kind]
         values = tuple(map(line.get, fields))
-        if list in (types := {*map(type, values)}) or dict in types:
+        types = {*map(type, values)}
+        if list in types or dict in types:  # The values must be hashable.
             values = tuple(map(freeze, values))
         if "to" in line:
             self._sent[node.name, kind][values] = None
@@ -40,11 +44,15 @@ class Wire(Rules):
         if values in sent:
             return
         differences = (
-            [it for it in zip(fields, other, values, strict=True) if it[1] != it[2]]
+            [
+                (name, old, new)
+                for name, old, new in zip(fields, other, values, strict=True)
+                if old != new
+            ]
             for other in islice(reversed(sent), RECENT)
         )
         changed = min(differences, key=len, default=[])
-        if 0 < len(changed) <= 2:
+        if 0 < len(changed) <= MOST_CHANGED_FIELDS:
             how = " and ".join(
                 "another content" if name in CHECKSUMS else f"{name} {new} instead of {old}"
                 for name, old, new in changed
