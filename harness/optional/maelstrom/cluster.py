@@ -101,8 +101,7 @@ class Dispatcher:
             number = body.get("in_reply_to")
             if not isinstance(number, int):
                 member.fail(f"{member.name} answered without in_reply_to: {json.dumps(body)}")
-            # A late answer has no client any more.
-            elif number in self._pending:
+            elif number in self._pending:  # Otherwise the client has stopped waiting.
                 _, answer = self._pending[number]
                 if not answer.done():
                     answer.set_result(body)
@@ -178,6 +177,7 @@ class Dispatcher:
         return reply
 
     async def _ask(self, client: str, member: Member, body: Body, send: Any) -> Body:
+        """Passes a request's line to the function ``send``, and waits for the node's reply."""
         number = next(self._numbers)
         answer: asyncio.Future[Body] = asyncio.get_running_loop().create_future()
         self._pending[number] = member, answer
@@ -233,6 +233,7 @@ class Processes:
                 member.task = asyncio.create_task(self._run(member, program))
 
     async def _run(self, member: Member, program: Program) -> None:
+        """Initializes a program and handles its messages. After its end, marks the node as down."""
         initializing = asyncio.create_task(self._dispatcher.initialize(member, program))
         try:
             await program.run(partial(self._dispatcher.handle, member, program))

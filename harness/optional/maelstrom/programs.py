@@ -98,18 +98,20 @@ class Program:
     async def _write_lines(self) -> None:
         with suppress(OSError):  # the program no longer reads
             while True:
-                left = memoryview(await self._lines.get())
-                while left:
+                unwritten = memoryview(await self._lines.get())
+                while unwritten:
                     if not self.reads_batches:
                         await self._wait_until_read()
                     try:
-                        left = left[os.write(self._stdin, left) :]
+                        written = os.write(self._stdin, unwritten)
+                        unwritten = unwritten[written:]
                     except BlockingIOError:
                         await asyncio.sleep(CHECK_S)
 
     async def _wait_until_read(self) -> None:
         """Waits until the program has read everything that was written."""
         checks = 0
+        # FIONREAD returns the number of unread bytes as a C int, which is 0 if all its bytes are.
         while any(fcntl.ioctl(self._stdin, termios.FIONREAD, struct.pack("i", 0))):
             checks += 1
             await asyncio.sleep(0 if checks < CHECKS else CHECK_S)

@@ -64,22 +64,25 @@ class Router:
         """
         counts = self._counts[link]
         counts["seen"] += 1
-        late_ns = 1 / max(1, behaviour.late_ns)
-        lost = 1 - (1 - behaviour.loss) * (1 - behaviour.drop)
+        rate_per_ns = 1 / max(1, behaviour.late_ns)
+        loss_chance = 1 - (1 - behaviour.loss) * (1 - behaviour.drop)
         # Draw all numbers for every message, so that one fault does not change the random numbers
         # of another.
-        loss, double, order, jitter = (rng.random() for _ in range(4))
-        again_ns = rng.expovariate(late_ns)
-        behind_ns = rng.expovariate(late_ns)
-        if loss < lost:
+        loss_draw = rng.random()
+        duplicate_draw = rng.random()
+        reorder_draw = rng.random()
+        jitter_draw = rng.random()
+        again_ns = rng.expovariate(rate_per_ns)
+        behind_ns = rng.expovariate(rate_per_ns)
+        if loss_draw < loss_chance:
             counts["lost"] += 1
             return
-        delay_ns = max(0.0, behaviour.delay_ns + (2 * jitter - 1) * behaviour.jitter_ns)
-        doubled = double < behaviour.duplicate
-        reordered = order < behaviour.reorder
+        delay_ns = max(0.0, behaviour.delay_ns + (2 * jitter_draw - 1) * behaviour.jitter_ns)
+        doubled = duplicate_draw < behaviour.duplicate
+        reordered = reorder_draw < behaviour.reorder
         counts["delayed"] += bool(behaviour.delay_ns or behaviour.jitter_ns)
         counts.update(duplicated=doubled, reordered=reordered)
-        yield (delay_ns + reordered * behind_ns) / 1e9
+        yield (delay_ns + behind_ns if reordered else delay_ns) / 1e9
         if doubled:
             yield (delay_ns + again_ns) / 1e9
 
@@ -108,7 +111,7 @@ class Router:
         self._cut, _ = self._faults.cut(owner, drops)
         for link in union_of_cuts([drops]):
             if CLIENTS not in link:
-                self._arrive(link, bool)
+                self._arrive(link, lambda: None)
 
     async def dropped(self) -> Mapping[Link, int]:
         return dict(self._dropped)

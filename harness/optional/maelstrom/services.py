@@ -73,7 +73,7 @@ class Sequential:
         number, state = self._rng.choice([it for it in self._states if it[0] >= seen])
         values = dict(state)
         reply = apply(values, body)
-        if values != state:
+        if values != state:  # The request changes the store, so it must run on the newest state.
             number, state = self._states[-1]
             values = dict(state)
             reply = apply(values, body)
@@ -103,10 +103,10 @@ class LastWriteWins:
         if reply["type"] in ("write_ok", "cas_ok"):
             key = json.dumps(body["key"])
             replica[key] = (self._clock, values[key])
-        one, other = self._rng.sample(self._replicas, 2)
-        for key, stamped in one.items():
-            if key not in other or other[key][0] < stamped[0]:
-                other[key] = stamped
+        sender, receiver = self._rng.sample(self._replicas, 2)
+        for key, (written_at, value) in sender.items():
+            if key not in receiver or receiver[key][0] < written_at:
+                receiver[key] = written_at, value
         return reply
 
 

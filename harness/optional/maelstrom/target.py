@@ -142,7 +142,9 @@ class MaelstromTarget:
             done = await self._ask_all(cluster)
             silent = [it.error or "" for it in done if it.outcome is Outcome.INFO]
             refused = [it.error or "" for it in done if it.outcome is Outcome.FAIL]
-            return next(iter(silent), refused[0] if len(refused) == len(done) else "")
+            if silent:
+                return silent[0]
+            return refused[0] if len(refused) == len(done) else ""
 
         await await_ready(problem, timeout_s)
         if self._language.gossips:
@@ -162,7 +164,8 @@ class MaelstromTarget:
             have_answered = all(read.outcome is not Outcome.INFO for read in reads)
             if not have_answered or len(answers) > 1 or answers != before:
                 same_since = now()
-            if (have_answered and not any(answers)) or now() > same_since + CALM_S:
+            are_empty = have_answered and not any(answers)
+            if are_empty or now() > same_since + CALM_S:
                 return
             before = answers
             await asyncio.sleep(LOOK_S)
@@ -214,8 +217,8 @@ class MaelstromClient:
         except ConnectionRefusedError as error:
             return Completion(Outcome.FAIL, error=str(error), node=self._node)
         except (OSError, TimeoutError) as error:
-            unknown = Outcome.FAIL if only_reads(call) else Outcome.INFO
-            return Completion(unknown, error=str(error) or "timed out", node=self._node)
+            outcome = Outcome.FAIL if only_reads(call) else Outcome.INFO
+            return Completion(outcome, error=str(error) or "timed out", node=self._node)
 
     async def ask(self, call: Call, timeout_s: float) -> Mapping[str, object]:
         """Sends a call and returns the reply.
@@ -291,10 +294,17 @@ def _result(call: Call, reply: Mapping[str, Any], broadcasts: bool, model: str |
             return answered_steps(call, reply.get("txn"), model, "")
         except UsageError:
             raise ValueError("the completed steps in txn") from None
-    names = {"read": "messages" if broadcasts else "value", "generate": "id", "echo": "echo"}
-    if (name := names.get(call.f)) and name not in reply:
-        raise ValueError(name)
-    return freeze(reply[name]) if name else None
+    result_fields = {
+        "read": "messages" if broadcasts else "value",
+        "generate": "id",
+        "echo": "echo",
+    }
+    field = result_fields.get(call.f)
+    if field is None:
+        return None
+    if field not in reply:
+        raise ValueError(field)
+    return freeze(reply[field])
 
 
 def _unordered(answer: Value) -> object:
