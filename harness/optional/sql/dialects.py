@@ -170,11 +170,15 @@ class Dialect:
 
     def create(self, table: Table, *more: str) -> str:
         """The statement that creates a table. ``more`` are further columns."""
-        more = (f"payload {self.long_text}", *more) if table.has_payload else more
-        more = (_PADDING, *more) if table.is_wide else more
-        more = (f"k2 {table.key}", *more) if table.secondary else more
-        columns = ", ".join((f"k {table.key} PRIMARY KEY", f"v {table.value} NOT NULL", *more))
-        return f"CREATE TABLE {table.name} ({columns}){self.engine}"
+        columns = [f"k {table.key} PRIMARY KEY", f"v {table.value} NOT NULL"]
+        if table.secondary:
+            columns.append(f"k2 {table.key}")
+        if table.is_wide:
+            columns.append(_PADDING)
+        if table.has_payload:
+            columns.append(f"payload {self.long_text}")
+        columns += more
+        return f"CREATE TABLE {table.name} ({', '.join(columns)}){self.engine}"
 
     def promise(self, level: str) -> str:
         """What a level promises, according to the vendor."""
@@ -191,9 +195,11 @@ class Dialect:
             UsageError: the database does not offer the level.
         """
         if level not in self.levels:
-            relatives = (it for it in DIALECTS.values() if it.driver == self.driver)
-            others = " or ".join(f"{it.name}://" for it in relatives if level in it.levels)
-            hint = others and f", or begin the URL with {others} if the server is of that kind"
+            same_driver = (it for it in DIALECTS.values() if it.driver == self.driver)
+            schemes = " or ".join(f"{it.name}://" for it in same_driver if level in it.levels)
+            hint = ""
+            if schemes:
+                hint = f", or begin the URL with {schemes} if the server is of that kind"
             raise UsageError(
                 f"{self.title} has no isolation level {level}. "
                 f"Pass --isolation {' or '.join(self.levels)}{hint}."
@@ -436,8 +442,10 @@ def dialect_of_version(version: str) -> Dialect | None:
         "MariaDB": MARIADB,
         "TiDB": TIDB,
     }
-    found = next((it for mark, it in marks.items() if mark in version), None)
-    return found or (MYSQL if version[:1].isdigit() else None)
+    for mark, dialect in marks.items():
+        if mark in version:
+            return dialect
+    return MYSQL if version[:1].isdigit() else None  # MySQL answers without its name.
 
 
 def dialect_of_url(url: str) -> Dialect:

@@ -55,11 +55,14 @@ class HostedConnection:
         return modules_of(self._connection)
 
     def run_statement(self, *statement: object) -> tuple[object, ...]:
+        """Sends a statement. Returns the cursor's description, rows, rowcount and lastrowid."""
         cursor = self._connection.execute(*statement)
-        columns = [(column[0], *[None] * 6) for column in cursor.description or ()]
+        # DB-API describes a column by its name and six further items.
+        description = [(column[0], *[None] * 6) for column in cursor.description or ()]
         rows = cursor.fetchall()
-        counts = getattr(cursor, "rowcount", -1), getattr(cursor, "lastrowid", None)
-        return columns or None, rows, *counts
+        rowcount = getattr(cursor, "rowcount", -1)
+        lastrowid = getattr(cursor, "lastrowid", None)
+        return description or None, rows, rowcount, lastrowid
 
 
 class RemoteConnection:

@@ -112,30 +112,32 @@ def conditional(
     f, key, value = step
     name = table.name
     column = form.column if table.secondary else "k"
-    new, value = (f"{old},{value}", str(value)) if f == APPEND else (value, value)
+    new: Value = f"{old},{value}" if f == APPEND else value
+    value = str(value) if f == APPEND else value
     (insert,) = attempts((INSERT, key, new), table, dialect)
-    relative = dialect.concat.format(f"{name}.v") if f == APPEND else "?"
-    same = f"{name}.v = ?"
-    other = f"{name}.v NOT IN (?, ?)"
+    from_current = dialect.concat.format(f"{name}.v") if f == APPEND else "?"
+    has_old = f"{name}.v = ?"
+    has_third_value = f"{name}.v NOT IN (?, ?)"
     if form.guard == GUARDED_MERGE:
         text = (
             f"MERGE INTO {name} USING (SELECT 1) AS one ON {column} = ? "
-            f"WHEN MATCHED AND {same} THEN UPDATE SET v = ? "
-            f"WHEN MATCHED AND {other} THEN UPDATE SET v = {relative}"
+            f"WHEN MATCHED AND {has_old} THEN UPDATE SET v = ? "
+            f"WHEN MATCHED AND {has_third_value} THEN UPDATE SET v = {from_current}"
         )
         return (Statement(text, (key, old, new, old, new, value), needs_row=True),)
 
     def write(expression: str, given: Value, condition: str, *compared: Value) -> Statement:
+        """Sets ``v`` if a condition holds. ``given`` and ``compared`` fill in the placeholders."""
         if form.guard == GUARDED_UPSERT:
             text = f"{insert.text} {dialect.upsert.format(expression)} WHERE {condition}"
             return Statement(text, (*insert.parameters, given, *compared), needs_row=True)
         text = f"UPDATE {name} SET v = {expression} WHERE {column} = ? AND {condition}"
         return Statement(text, (given, key, *compared), needs_row=True)
 
-    otherwise = write(relative, value, other, old, new)
+    otherwise = write(from_current, value, has_third_value, old, new)
     if form.guard != GUARDED_DELETE:
-        return write("?", new, same, old), otherwise
-    delete = f"DELETE FROM {name} WHERE {column} = ? AND {same}"
+        return write("?", new, has_old, old), otherwise
+    delete = f"DELETE FROM {name} WHERE {column} = ? AND {has_old}"
     again = dialect.insert_if_new.format(insert.text.removeprefix("INSERT INTO "))
     return Statement(delete, (key, old), prepares=True), insert._replace(text=again), otherwise
 
@@ -145,7 +147,9 @@ def with_payload(statement: Statement, payload: str) -> Statement:
     if not statement.parameters:  # A read by an upsert returns no payload, and keeps no new row.
         return statement
     text = re.sub(r"(SELECT|SELECT k,|RETURNING) v\b", r"\g<0>, payload", statement.text)
+    # Until the parameters are in order, $ stands for the payload, and ? for the given ones.
     text = text.replace("(k, v", "(payload, k, v").replace("VALUES (", "VALUES ($, ")
+    # A read by UPDATE sets v = v, and must keep the payload.
     text = re.sub(r"(SET|UPDATE) (?=v = (?!v ))", r"\1 payload = $, ", text)
     given = iter(statement.parameters)
     parameters = [payload if mark == "$" else next(given) for mark in re.findall("[?$]", text)]
@@ -153,6 +157,7 @@ def with_payload(statement: Statement, payload: str) -> Statement:
 
 
 def _reads(key: Value, table: Table, dialect: Dialect, form: Form) -> tuple[Statement, ...]:
+    """The statements that read a key. After an upsert, the SELECT is for a row that was missing."""
     condition = form.condition.format(form.column)
     keys = (key,) * condition.count("?")
     if form.read == BY_UPDATE:

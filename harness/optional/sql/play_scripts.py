@@ -81,7 +81,10 @@ def _scripts(record: RunRecord) -> dict[Anomaly, Scripts]:
 
 
 def _with_bystanders(proof: Proof, database: Database, record: RunRecord) -> Scripts:
-    """A bug may need the write of a transaction that the proof does not need."""
+    """Variants of a proof's script, each with the writes of one more transaction, by its index.
+
+    They exist because a bug may need the write of a transaction that the proof does not need.
+    """
     scripts: dict[int | None, Script] = {}
     for index in islice(bystanders(proof.anomaly, proof.operations, record), MOST_BYSTANDERS):
         ran = what_ran(proof.anomaly, record, index)
@@ -95,30 +98,32 @@ def _with_bystanders(proof: Proof, database: Database, record: RunRecord) -> Scr
 def _played(
     run: PreparedRun, record: RunRecord, scripts: Mapping[Anomaly, Scripts], loop: Interruptible
 ) -> RunRecord:
+    """Plays the scripts, and returns the record with the result at each anomaly."""
     played: dict[Anomaly, Played] = {}
 
     async def play() -> None:
         async with _database(run, record.folder) as (target, cluster):
             deadline = asyncio.get_running_loop().time() + LIMIT_S
-            for anomaly, own in scripts.items():
-                played[anomaly] = await target.play(own[None], cluster, deadline)
-            for anomaly, own in scripts.items():
-                for index, script in own.items():
-                    if index is not None and played[anomaly].repeated is False:
+            for anomaly, variants in scripts.items():
+                without_bystander = variants[None]
+                played[anomaly] = await target.play(without_bystander, cluster, deadline)
+            for anomaly, variants in scripts.items():
+                for bystander, script in variants.items():
+                    if bystander is not None and played[anomaly].repeated is False:
                         again = await target.play(script, cluster, deadline)
                         if again.repeated:
-                            played[anomaly] = replace(again, bystander=index)
+                            played[anomaly] = replace(again, bystander=bystander)
 
     try:
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
             loop.run(play)
     except HarnessError as error:
         played = dict.fromkeys(scripts, Played.impossible(str(error))) | played
-    results = tuple(
-        replace(it, anomalies=tuple(replace(one, played=played.get(one)) for one in it.anomalies))
-        for it in record.results
-    )
-    return replace(record, results=results, interrupted=loop.interrupted)
+    results = []
+    for result in record.results:
+        anomalies = tuple(replace(it, played=played.get(it)) for it in result.anomalies)
+        results.append(replace(result, anomalies=anomalies))
+    return replace(record, results=tuple(results), interrupted=loop.interrupted)
 
 
 @asynccontextmanager

@@ -46,10 +46,13 @@ class BugOfForm:
 
     def left_out_of(self, names: tuple[str, ...]) -> tuple[str, ...]:
         """A value of ``--sql-variety`` without the form that the bug needs."""
-        if self.variety in names and not {*names} & {*GROUPS}:
-            return tuple(name for name in names if name != self.variety)
-        kept = () if names == ("all",) else (name for name in names if name != self.variety)
-        return *kept, WITHOUT + self.variety
+        others = tuple(name for name in names if name != self.variety)
+        has_group = any(name in GROUPS for name in names)
+        if self.variety in names and not has_group:
+            return others
+        if names == ("all",):  # An exclusion alone applies to all forms.
+            return (WITHOUT + self.variety,)
+        return *others, WITHOUT + self.variety
 
     def words(self, names: tuple[str, ...]) -> str:
         """Describes the bug, and how to leave it out of a run with this ``--sql-variety``."""

@@ -92,11 +92,14 @@ def wanted(names: Collection[str], model: str | None, level: str) -> frozenset[s
         UsageError: a name is unknown.
     """
     removed = {name for name in NAMES if WITHOUT + name in names}
-    added = [name for name in names if name not in {WITHOUT + one for one in removed}]
+    exclusions = {WITHOUT + name for name in removed}
+    added = [name for name in names if name not in exclusions]
     for name in added:
         if name not in (*GROUPS, *NAMES):
             raise unknown("--sql-variety", name, (*sorted(GROUPS), *NAMES))
-    members = (GROUPS.get(name, (name,)) for name in added or (["all"] if removed else []))
+    if removed and not added:
+        added = ["all"]
+    members = (GROUPS.get(name, (name,)) for name in added)
     found = frozenset().union(*members) - removed
     if model == CLOSED_PREDICATE:  # A predicate must find all rows, and its keys are always new.
         return found - {TABLES, FRESH_TABLES, SHORT_KEYS}
@@ -152,18 +155,21 @@ class Variety:
         """The table of a key. When all tables have had their period, the first are used again."""
         if type(key) is not int:
             return self.tables[0]
-        return self.tables[(key // PERIOD * self.width + key % self.width) % len(self.tables)]
+        first_of_period = key // PERIOD * self.width
+        return self.tables[(first_of_period + key % self.width) % len(self.tables)]
 
     def forms_of(self, steps: Sequence[Step], rng: Random) -> list[Form]:
         """Draws a form for each step of a transaction."""
-        newest = 0
+        newest_key = 0
         may_lock = False
         for f, key, _ in steps:
-            newest = abs(key) if type(key) is int and abs(key) > newest else newest
+            if type(key) is int and abs(key) > newest_key:
+                newest_key = abs(key)
             # A replica may get a transaction that only reads, and would refuse to lock.
             may_lock = may_lock or f not in READING
         guard_chance = GUARD_AT_READ_COMMITTED if self.level == READ_COMMITTED else GUARD_IN_USE
-        mix = _mix(self.forms, self.seed, newest // PERIOD, may_lock, guard_chance)
+        period = newest_key // PERIOD
+        mix = _mix(self.forms, self.seed, period, may_lock, guard_chance)
         return [self._suited(mix[int(rng.random() * len(mix))], key) for _, key, _ in steps]
 
     def may_miss(self, key: Value) -> bool:
@@ -175,6 +181,11 @@ class Variety:
         return deletes and type(key) is int and key % REPLACED_KEYS == 0
 
     def _suited(self, form: Form, key: Value) -> Form:
+        """Removes from a form what could cause an anomaly on this key at read committed.
+
+        A key that gets conditional deletes (:meth:`may_miss`) gets no reads that lock its row. The
+        other keys get no conditional deletes.
+        """
         if self.may_miss(key):
             return form._replace(lock="", read="")
         is_unsafe = self.level == READ_COMMITTED and form.guard == forms.GUARDED_DELETE
@@ -189,7 +200,7 @@ class Variety:
 def _mix(
     accepted: tuple[Form, ...], seed: int, period: int, may_lock: bool, guard_chance: float
 ) -> list[Form]:
-    """All combinations of the forms of a period."""
+    """Draws the forms that a period uses, and returns all combinations of their fields."""
     rng = derive(seed, f"sql/period/{period}")
     used = [form for form in accepted if rng.random() < (guard_chance if form.guard else IN_USE)]
     used = used or rng.sample(accepted or [PLAIN], 1)

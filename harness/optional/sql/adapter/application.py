@@ -65,33 +65,36 @@ class Connection:
         return self.cursor().execute(statement, parameters)
 
     def _send(self, statement: str, parameters: Any) -> Any:
+        """Sends a statement of the application, and returns the driver's cursor."""
         if self.failure:
             raise self.failure
-        bare = re.sub(_QUOTED, " ", statement, flags=re.DOTALL)
+        unquoted = re.sub(_QUOTED, " ", statement, flags=re.DOTALL)
         cursor = self._session.connection.cursor()
-        if (
-            self._session.paramstyle.endswith("format")
-            and parameters
-            and not re.search("%[s(]", bare)
-        ):
-            marks = re.compile(rf"{_QUOTED}|\?", re.DOTALL)
-            statement = marks.sub(
-                lambda it: "%s" if it[0] == "?" else it[0], statement.replace("%", "%%")
-            )
+        needs_percent_marks = self._session.paramstyle.endswith("format") and parameters
+        if needs_percent_marks and not re.search("%[s(]", unquoted):
+            statement = _with_percent_marks(statement)
+        is_in_transaction = self._pauses is not None
         try:
-            if self._pauses and _CONTROL.search(bare):
+            if is_in_transaction and _CONTROL.search(unquoted):
                 raise UsageError(_NO_CONTROL)
             if parameters:
                 cursor.execute(statement, parameters)
             else:
                 cursor.execute(statement)
         except Exception as error:
-            if self._pauses and not _is_a(error, "IntegrityError"):
+            if is_in_transaction and not _is_a(error, "IntegrityError"):
                 self.failure = error
             raise
         if self._pauses and self._pauses.longest_s:
             time.sleep(self._pauses.draw())
         return cursor
+
+
+def _with_percent_marks(statement: str) -> str:
+    """Replaces each ``?`` outside of quotes and comments by ``%s``, and escapes each ``%``."""
+    marks = re.compile(rf"{_QUOTED}|\?", re.DOTALL)
+    escaped = statement.replace("%", "%%")
+    return marks.sub(lambda found: "%s" if found[0] == "?" else found[0], escaped)
 
 
 class Rows(list[Any]):
@@ -189,8 +192,10 @@ class ApplicationTarget(SqlTarget):
         self._needs_tables = forget and hasattr(self._app.kind, "set_up_cluster")
 
     async def _problem(self, cluster: Cluster) -> str:
-        if (found := await super()._problem(cluster)) or not self._needs_tables:
-            return found
+        """Why the database is not ready, or an empty text. Creates the application's tables."""
+        problem = await super()._problem(cluster)
+        if problem or not self._needs_tables:
+            return problem
         async with SqlClient(self._database, cluster, called_nodes(cluster)[0]) as client:
             try:
                 session = await client.primary()

@@ -83,7 +83,8 @@ class Transaction:
         value: Any = call.value
         match call.f:
             case "read":
-                return (self.step((READ, key, None)))[2]
+                _, _, answer = self.step((READ, key, None))
+                return answer
             case "write":
                 self.step((WRITE, key, value))
             case "add" | "append":
@@ -95,8 +96,9 @@ class Transaction:
                     raise Failed(MISMATCH)
                 self.step((WRITE, key, value[1]))
             case "open":
-                for account in value[:-1]:
-                    self.step((WRITE, f"{key}/{account}", value[-1]))
+                *accounts, balance = value
+                for account in accounts:
+                    self.step((WRITE, f"{key}/{account}", balance))
             case "snapshot":
                 return tuple([self._read(f"{key}/{account}") for account in value])
             case "transfer":
@@ -109,12 +111,12 @@ class Transaction:
         return None
 
     def _transfer(self, source: str, to: str, amount: int) -> None:
-        have = self._read(source)
-        other = self._read(to)
-        if have is None or other is None or have < amount:
+        source_balance = self._read(source)
+        target_balance = self._read(to)
+        if source_balance is None or target_balance is None or source_balance < amount:
             raise Failed(MISMATCH)
-        self.step((WRITE, source, have - amount))
-        self.step((WRITE, to, other + amount))
+        self.step((WRITE, source, source_balance - amount))
+        self.step((WRITE, to, target_balance + amount))
 
     def _read(self, key: Value) -> Any:
         return (self.step((READ, key, None)))[2]
@@ -122,7 +124,8 @@ class Transaction:
     def step(self, step: Step, form: Form = PLAIN) -> Step:
         """Sends a step, and returns it with its answer. Raises what :meth:`carry_out` does."""
         if self._sent and self._pauses:
-            factor = self._variety.slowness(self._rng) if self._rng and len(self._sent) == 1 else 1
+            is_first_pause = len(self._sent) == 1
+            factor = self._variety.slowness(self._rng) if self._rng and is_first_pause else 1
             pause_s = self._pauses.draw()
             time.sleep(max(pause_s, min(factor * pause_s, SLOWEST_S)))
         f, key, _ = step
@@ -171,7 +174,11 @@ class Transaction:
         return ",".join(map(str, value)) if isinstance(value, tuple) else value
 
     def _write(self, send: Callable[[], Statement], end: str, sent: list[str]) -> Statement:
-        """Returns the statement that took effect. ``end`` ends a savepoint around the write."""
+        """Calls ``send``, and returns the statement that took effect.
+
+        Unless ``end`` is empty, the write is within a savepoint, and ``end`` releases it or rolls
+        it back. After a rollback, the write is sent again.
+        """
         if end:
             self._send(Statement(SAVEPOINT), sent)
             effective = send()
@@ -198,6 +205,10 @@ class Transaction:
         return statements[-1]
 
     def _send_until_changed(self, statements: tuple[Statement, ...], sent: list[str]) -> Statement:
+        """Sends statements until one of them changes the row, and returns that statement.
+
+        A single statement is trusted without its count of changed rows.
+        """
         for statement in statements:
             changed = self._send(statement, sent)
             if len(statements) == 1 or (changed > 0 and not statement.prepares):
@@ -218,6 +229,7 @@ class Transaction:
 
 
 def _answer(read: Step, table: Table, rows: list[Row]) -> Value:
+    """Converts the rows of a read to its answer. Raises Critical if no write can explain them."""
     f, key, _ = read
     is_list = table.value == LISTS.value
     try:

@@ -106,7 +106,7 @@ class SqlClient(Closing):
             result = None
             error = raised
         finally:
-            committing = not undecided.acquire(blocking=False)
+            may_have_sent_commit = not undecided.acquire(blocking=False)
             if session and not is_usable:
                 self._drop(session)
         node = self._answering
@@ -116,11 +116,11 @@ class SqlClient(Closing):
         if error is None:
             return Completion(Outcome.OK, result, node=node, transcript=sent)
         aborted = isinstance(error, SqlError) and session.dialect.is_abort(error.code, error.words)
-        is_unknown = committing and not aborted and not only_reads(call)
+        is_unknown = may_have_sent_commit and not aborted and not only_reads(call)
         # A replica behind a load balancer may not have the table yet.
-        missing = () if session.read_only else session.dialect.table_missing
-        is_gone = isinstance(error, SqlError) and error.is_one_of(missing)
-        words = (CRITICAL if is_gone or isinstance(error, Critical) else "") + _words(error)
+        table_missing = () if session.read_only else session.dialect.table_missing
+        is_table_gone = isinstance(error, SqlError) and error.is_one_of(table_missing)
+        words = (CRITICAL if is_table_gone or isinstance(error, Critical) else "") + _words(error)
         outcome = Outcome.INFO if is_unknown else Outcome.FAIL
         return Completion(outcome, error=words, node=node, transcript=sent)
 
@@ -131,17 +131,19 @@ class SqlClient(Closing):
         try:
             session.start(self._database.level_at(session))
             result = self._carry_out(session, call)
-            if not undecided.acquire(blocking=False):
+            may_commit = undecided.acquire(blocking=False)
+            if not may_commit:
                 return None, TimeoutError(), False
             session.send(COMMIT)
             if session.miscount:  # A transaction that is bound to abort may get any count.
                 raise Critical(session.miscount)
         except (SqlError, Failed) as error:
             # After the answer "read-only", a new connection learns the server's new role.
-            if not (isinstance(error, SqlError) and error.code in session.dialect.read_only):
-                with suppress(SqlError):
-                    session.roll_back()
-                    return None, error, True
+            if isinstance(error, SqlError) and error.code in session.dialect.read_only:
+                return None, error, False
+            with suppress(SqlError):
+                session.roll_back()
+                return None, error, True
             return None, error, False
         return result, None, True
 
@@ -167,14 +169,17 @@ class SqlClient(Closing):
                 self._transcripts[session] = transaction.transcript()
 
     async def _session_for(self, call: Call) -> Session:
+        """Chooses the server for a call: the replica, the client's own node, or the primary."""
         database = self._database
         # Old data in a final read would look like lost data.
         may_lag = only_reads(call) and not self._is_final
         if may_lag and database.replica is not None:
             return await self.session(REPLICA)
         own = await self.session(self._node)
-        may_lag = may_lag and database.options.promise != LINEARIZABLE
-        if not own.read_only or (may_lag and database.level_at(own) == database.level):
+        if not own.read_only:
+            return own
+        may_use_standby = may_lag and database.options.promise != LINEARIZABLE
+        if may_use_standby and database.level_at(own) == database.level:
             return own
         return await self.primary()
 
@@ -190,7 +195,8 @@ class SqlClient(Closing):
         database = self._database
         problem = "the database is read-only"
         nodes = called_nodes(self._cluster) if database.per_node else [self._node]
-        for node in sorted(nodes, key=lambda it: it != database.primary):
+        last_primary_first = sorted(nodes, key=lambda node: node != database.primary)
+        for node in last_primary_first:
             if node in self._sessions:  # It may have been promoted since.
                 self._drop(self._sessions[node])
             try:
@@ -227,11 +233,11 @@ class SqlClient(Closing):
         return self._sessions[node]
 
     def _name(self, session: Session) -> str:
-        """The node that answers in a session. A single node has no peer but the replica."""
-        is_alone = len(called_nodes(self._cluster)) == 1 and session is not self._sessions.get(
-            REPLICA
-        )
-        return self._node if is_alone else session.node.answering
+        """The node that answers in a session. With only one node, only a replica can differ."""
+        has_one_node = len(called_nodes(self._cluster)) == 1
+        if has_one_node and session is not self._sessions.get(REPLICA):
+            return self._node
+        return session.node.answering
 
     def _drop(self, session: Session) -> None:
         self._sessions = {node: it for node, it in self._sessions.items() if it is not session}

@@ -62,6 +62,7 @@ def pragmas_in(query: str) -> dict[str, str]:
 
 
 def _with_pragmas(connection: Any, pragmas: Mapping[str, str]) -> Any:
+    """Sets pragmas, and returns the connection. Raises UsageError if the database refuses one."""
     for name, value in pragmas.items():
         rows = connection.execute(f"PRAGMA {name} = {value}").fetchall()
         if rows and value not in (rows[0][0], "wal"):  # Some file systems do not allow WAL.

@@ -38,6 +38,8 @@ HEAVY_SHARE, HEAVY_BYTES = 1 / 8, 8192
 """This share of the transactions writes old keys with at least this typical size."""
 UNDO_CHANCE, UNDONE_KEYS = 0.02, 100
 """The chance that undone changes follow the write of an old key, and the size of their range."""
+REINSERT_CHANCE = 0.5
+"""The chance that the deleted neighbour of an old key gets a row again."""
 
 
 class LargeTransaction(Transaction):
@@ -47,8 +49,10 @@ class LargeTransaction(Transaction):
     _payload = ""
 
     def step(self, step: Step, form: Form = PLAIN) -> Step:
+        """Sends a step with its payload. The write of an old (negative) key changes others, too."""
         f, key, value = step
-        self._key, self._payload = key, "" if f in READING else self._text(key, value)
+        self._key = key
+        self._payload = "" if f in READING else self._text(key, value)
         if type(key) is not int or key >= 0:
             return super().step(step, form)
         # With pauses or a scan for each step, a long transaction would time out.
@@ -59,10 +63,11 @@ class LargeTransaction(Transaction):
         return step
 
     def _change_neighbours(self, key: int, rng: Random) -> None:
+        """Deletes or replaces the next row. Sometimes rewrites a range of rows, and undoes that."""
         table = self._variety.table_of(key)
         dialect = self._session.dialect
         self._change(*attempts((DELETE, key + 1, None), table, dialect))
-        if rng.random() < 0.5:
+        if rng.random() < REINSERT_CHANCE:
             self._change(*attempts((INSERT, key + 1, UNUSED), table, dialect))
         if rng.random() < UNDO_CHANCE and Form(savepoint=UNDO) in self._variety.forms:
             # The new rows may get the pages of the deleted ones, which the rollback must restore.
@@ -94,6 +99,7 @@ class LargeTransaction(Transaction):
         return super()._change(with_payload(statement, self._payload))
 
     def _query(self, statement: Statement) -> list[Row]:
+        """Also reads the payloads. Raises Critical if one does not belong to its row's value."""
         extended = with_payload(statement, "")
         # A dirty read may see a part of a long value.
         if extended == statement or self._variety.level == READ_UNCOMMITTED:

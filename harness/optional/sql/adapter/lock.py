@@ -24,7 +24,7 @@ from harness.optional.sql.adapter.session import Session, SqlError, text
 async def locked(
     client: Callable[[], SqlClient], node: str, timeout_s: float
 ) -> AsyncIterator[None]:
-    """Holds the lock of the database at a node, if possible.
+    """Holds the lock of the database at a node. Continues without it after an error or time-out.
 
     Raises:
         EnvironmentFailure: another run has the lock.
@@ -33,7 +33,9 @@ async def locked(
         holder = await held.enter_async_context(client())
         try:
             async with client() as other, asyncio.timeout(timeout_s):
-                if not await _lock(await holder.session(node), held, timeout_s):
+                session = await holder.session(node)
+                has_lock = await _lock(session, held, timeout_s)
+                if not has_lock:
                     raise EnvironmentFailure(
                         "Another run uses this database. Wait for it, or name another database."
                     )
@@ -47,11 +49,12 @@ async def _lock(session: Session, held: AsyncExitStack, timeout_s: float) -> boo
     """Locks the database until ``held`` closes. False if another run has the lock."""
     dialect = session.dialect
     if dialect.ask_file:
-        file = text((await session.execute(dialect.ask_file))[0][-1])
+        databases = await session.execute(dialect.ask_file)
+        file = text(databases[0][-1])
         return not file or _lock_beside(file, held)
 
     async def unlock() -> None:
-        """A pooler keeps the server's session, and its locks, after the client has left."""
+        """Releases the lock, because a pooler keeps the session after the client has left."""
         with suppress(SqlError, TimeoutError):
             await asyncio.wait_for(session.execute(dialect.unlock), timeout_s)
 
@@ -61,7 +64,10 @@ async def _lock(session: Session, held: AsyncExitStack, timeout_s: float) -> boo
 
 
 def _lock_beside(database: str, held: AsyncExitStack) -> bool:
-    """On macOS, NFS and SMB, a lock on the database's own file would block SQLite."""
+    """Locks a file beside the database's file. Returns False only if another run has that lock.
+
+    On macOS, NFS and SMB, a lock on the database's own file would block SQLite.
+    """
     file = Path(f"{database}-harness-lock")
     try:
         fcntl.flock(held.enter_context(file.open("ab")), fcntl.LOCK_EX | fcntl.LOCK_NB)

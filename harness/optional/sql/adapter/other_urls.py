@@ -110,18 +110,24 @@ def as_url(text: str) -> str:
 
 
 def _of_keywords(text: str) -> str:
+    """Converts libpq's keywords, such as ``host=db dbname=shop``, to a URL."""
     values = {it[1]: re.sub(r"\\(.)", r"\1", it[2] or it[3] or "") for it in _PAIR.finditer(text)}
     known = parameters_of("psycopg")
-    if _PAIR.sub("", text) or (known and values.keys() - known):
+    unparsed = _PAIR.sub("", text)
+    has_unknown_keyword = known and values.keys() - known
+    if unparsed or has_unknown_keyword:
         raise UsageError(
             "This is not a URL, and libpq would not accept it. Write host=db dbname=shop user=app, "
             "with single quotes around a value that has spaces."
         )
-    hosts, ports = (values.get(it, "").split(",") for it in ("host", "port"))
-    ports *= len(hosts) if len(ports) == 1 else 1
+    hosts = values.get("host", "").split(",")
+    ports = values.get("port", "").split(",")
+    if len(ports) == 1:
+        ports *= len(hosts)
+    is_placeholder = hosts[0].startswith("{")
     place = ""
     # Without a port, libpq must get the host as a parameter, so that PGPORT and services apply.
-    if all(hosts) and len(hosts) == len(ports) and (all(ports) or hosts[0].startswith("{")):
+    if all(hosts) and len(hosts) == len(ports) and (all(ports) or is_placeholder):
         values |= {"host": "", "port": ""}
         place = ",".join(map(_place, hosts, ports))
     encoded = {name: quote(it, safe="${}") for name, it in values.items() if it}
@@ -175,9 +181,10 @@ def for_driver(given: Mapping[str, str], driver: str, *, is_jdbc: bool) -> dict[
             if _bare(value) not in choices:
                 raise UsageError(f"The URL's parameter {name} has an unknown value.")
             found = {**choices[_bare(value)], **found}
-        elif new := _renamed(driver).get(bare):
-            before = found.get("options", "") if new[0] == "options" else ""
-            found[new[0]] = f"{before} {new[1].format(value)}".lstrip()
+        elif translation := _renamed(driver).get(bare):
+            new_name, template = translation
+            earlier_options = found.get("options", "") if new_name == "options" else ""
+            found[new_name] = f"{earlier_options} {template.format(value)}".lstrip()
         elif not is_jdbc:
             found[name] = value
         elif _SECURITY.search(bare):

@@ -62,6 +62,7 @@ class _Player:
         return ""
 
     async def _send(self, line: Line, session: Session) -> str:
+        """Sends a line. Returns how the answer differs from the script, or an empty text."""
         if line.action == BEGIN:
             await session.begin(self._database.level_at(session))
             return ""

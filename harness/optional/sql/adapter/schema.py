@@ -47,8 +47,9 @@ class Schema:
         self._options = options
         self.wanted = variety.wanted(options.sql_variety, options.model, options.isolation)
         # Narrow rows share their pages, which shows other bugs. So a group leaves it to the seed.
-        if derive(options.seed, "sql/wide").random() < 0.5:
-            self.wanted -= {variety.WIDE_ROWS}.difference(options.sql_variety)
+        prefers_narrow_rows = derive(options.seed, "sql/wide").random() < 0.5
+        if prefers_narrow_rows and variety.WIDE_ROWS not in options.sql_variety:
+            self.wanted -= {variety.WIDE_ROWS}
         is_large = options.dataset == LARGE and options.application is None
         self._payloads = Payloads.of(options.seed) if is_large else None
         table = table_for(options.workload, options.model)._replace(has_payload=is_large)
@@ -68,10 +69,13 @@ class Schema:
             indexes = cycle(self._indexes(session.dialect))
             clock = asyncio.get_running_loop().time
             self.own.table = self.own.table._replace(secondary=next(indexes))
-            generations = (1 + COMPANIONS) // max(self._width, WIDTH)
-            number = self._width * (generations if variety.FRESH_TABLES in self.wanted else 1)
+            most_tables = 1 + COMPANIONS
+            generations = most_tables // max(self._width, WIDTH)
+            wanted_tables = self._width * (
+                generations if variety.FRESH_TABLES in self.wanted else 1
+            )
             deadline = clock() + (inf if self._options.restores_disks else CREATION_S)
-            while len(self._others) + 1 < number and clock() < deadline:
+            while len(self._others) + 1 < wanted_tables and clock() < deadline:
                 name = self.own.companions[len(self._others)]
                 table = self.own.table._replace(name=name, secondary=next(indexes))
                 if name in self._to_drop:  # The attempt that failed may have created it.
@@ -98,7 +102,7 @@ class Schema:
         return [*found, ""]
 
     async def variety(self, session: Session, level: str) -> Variety:
-        """Tries each form at a level.
+        """Tries each wanted form at a level. Returns the tables, and the forms that work.
 
         Raises:
             UsageError: the user has named something that is not possible.

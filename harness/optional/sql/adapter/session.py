@@ -61,16 +61,19 @@ class SqlError(Exception):
 
 
 def _code_and_words(error: Exception) -> tuple[str, str]:
+    """The code and the message of an error of any driver. The code is empty if it has none."""
     match error.args:
         case [{"C": code, "M": words}]:  # pg8000
             return str(code), str(words)
         case [int(number), str(words)] if not isinstance(error, OSError):  # PyMySQL, mysqlclient
             return str(number), words
+    if isinstance(error, OSError):  # Its errno is not a code of the database.
+        return "", str(error)
     # MySQL's drivers also have a SQLSTATE, but only the number is exact.
-    names = (
-        () if isinstance(error, OSError) else ("errno", "sqlstate", "pgcode", "sqlite_errorname")
-    )
-    return str(next(filter(None, (getattr(error, it, None) for it in names)), "")), str(error)
+    for attribute in ("errno", "sqlstate", "pgcode", "sqlite_errorname"):
+        if code := getattr(error, attribute, None):
+            return str(code), str(error)
+    return "", str(error)
 
 
 class Session:
@@ -209,6 +212,7 @@ class Session:
             raise SqlError(error) from error
 
     def _open(self, timeout_s: float) -> None:
+        """Connects, turns autocommit on, and learns the driver, dialect and role of the server."""
         connection = self.connection = self._connect()
         self._opened.callback(connection.close)
         with suppress(Exception):  # Not all drivers tell their socket.
@@ -218,7 +222,8 @@ class Session:
         modules = getattr(connection, "driver_modules", None) or modules_of(connection)
         styles = {it: getattr(sys.modules.get(it), "paramstyle", "") for it in modules}
         driver = next((it for it in modules if styles[it] in _MARKS), modules[0])
-        self.paramstyle = styles[driver] if styles[driver] in _MARKS else self.paramstyle
+        if styles[driver] in _MARKS:
+            self.paramstyle = styles[driver]
         if embedded := dialect_of_library(modules):  # Only a node may have imported the driver.
             self.paramstyle = "qmark"
         self.driver = f"{driver} {_version_of(driver)}".strip()
@@ -251,7 +256,11 @@ class Session:
             raise _no_sql(f"the driver {self.driver}, which has no autocommit mode") from None
 
     def _accepted_limits(self, timeout_s: float) -> str:
-        """As many local limits as the server allows this user, joined to save round trips."""
+        """Finds the local limits that the server allows this user, and joins them in one text.
+
+        After each refusal, it leaves out the last limit, which is the least important one. The
+        single text saves round trips.
+        """
         limits = [it.format(seconds=ceil(timeout_s)) for it in self.dialect.local_limits]
         while joined := "; ".join(limits):
             self.query(BEGIN)

@@ -59,29 +59,33 @@ class OwnTable:
             await session.execute(f"INSERT INTO {table.name} ({columns}) VALUES ({row})")
 
     async def _created(self, session: Session, table: Table) -> bool:
+        """Creates a table, in place of a free one with its name. False if the name is taken."""
         # CREATE alone could hide a table of the user in another schema.
-        if await _succeeds(session, f"SELECT 1 FROM {table.name} WHERE 0 = 1"):
+        name_exists = await _succeeds(session, f"SELECT 1 FROM {table.name} WHERE 0 = 1")
+        if name_exists:
             await _free_if_abandoned(session, table, self._number)
-            if not await self._dropped_if_free(session, table):
+            was_dropped = await self._dropped_if_free(session, table)
+            if not was_dropped:
                 return False
         return await try_create(session, table, *COLUMNS)
 
     async def _dropped_if_free(self, session: Session, table: Table) -> bool:
+        """Claims a table if it is free, and drops it. Returns whether it was dropped."""
         # If several runs try this at once, the UPDATE of only one changes the row.
-        if not await _succeeds(session, _hand_over(table, FREE, self._number)):
+        claim_ran = await _succeeds(session, _hand_over(table, old=FREE, new=self._number))
+        if not (claim_ran and await self._owns(session, table)):
             return False
-        if not await self._owns(session, table):
-            return False
-        if await _succeeds(session, f"DROP TABLE {table.name}"):
-            return True
-        await session.execute(_hand_over(table, self._number, FREE))
-        return False
+        was_dropped = await _succeeds(session, f"DROP TABLE {table.name}")
+        if not was_dropped:
+            await session.execute(_hand_over(table, old=self._number, new=FREE))
+        return was_dropped
 
     async def is_at(self, session: Session) -> bool:
         """Whether a server has this table, and not one of an earlier run."""
         return await self._owns(session, self.table)
 
     async def _owns(self, session: Session, table: Table) -> bool:
+        """Whether a table's extra row has this object's number in its last column, the owner."""
         try:
             rows = await session.execute(f"SELECT * FROM {table.name} WHERE k = {_UNUSED}")
         except SqlError as error:
@@ -143,6 +147,7 @@ def _host() -> str:
 
 
 def _has_ended(process: str) -> bool:
+    """Whether a process, given as ``HOST PID``, has surely ended. False for another host."""
     host, _, pid = process.partition(" ")
     try:
         os.getpgid(int(pid))

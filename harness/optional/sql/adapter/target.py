@@ -122,7 +122,10 @@ class SqlTarget(CustomTarget):
         return client
 
     async def connect_clients(self, cluster: Cluster, nodes: tuple[str, ...]) -> None:
-        """Many handshakes at the start of the load would make the first calls time out."""
+        """Connects one client for each element of ``nodes`` before the load, a few at a time.
+
+        Many handshakes at the start of the load would make the first calls time out.
+        """
         waiting = iter(nodes)
 
         async def connect() -> None:
@@ -167,20 +170,21 @@ class SqlTarget(CustomTarget):
             UsageError: the server rejects the login, or does not run the level.
         """
         clock = asyncio.get_running_loop().time
-        accepted = asyncio.get_running_loop().time()
-        is_running = cluster.runtime == "none"
+        refused_since = clock()
+        was_running_before = cluster.runtime == "none"
 
         async def problem() -> str:
-            nonlocal accepted
+            nonlocal refused_since
             self._rejection = ""
             found = await self._problem(cluster)
-            is_closed = is_running and "connection refused" in found.lower()
-            is_late = clock() - accepted >= PATIENCE * timeout_s
-            if not (self._rejection or is_closed) or self._has_started:
-                accepted = clock()
-            elif self._rejection and (is_running or is_late):
+            is_port_closed = was_running_before and "connection refused" in found.lower()
+            is_refused = self._rejection or is_port_closed
+            is_patience_over = clock() - refused_since >= PATIENCE * timeout_s
+            if not is_refused or self._has_started:
+                refused_since = clock()
+            elif self._rejection and (was_running_before or is_patience_over):
                 raise UsageError(f"The database rejects the client: {self._rejection}")
-            elif is_late:
+            elif is_patience_over:
                 raise EnvironmentFailure(f"{found}. Check the host and the port.")
             return found
 
@@ -214,24 +218,30 @@ class SqlTarget(CustomTarget):
         return Settings.of(found) | await super().client_settings(cluster)
 
     async def _problem(self, cluster: Cluster) -> str:
-        if self._needs_set_up and (failed := await self._set_up(cluster)):
-            return failed
+        """Why the database is not ready, or an empty text. Creates the tables once it can."""
+        if self._needs_set_up:
+            set_up_problem = await self._set_up(cluster)
+            if set_up_problem:
+                return set_up_problem
         running = await running_nodes(cluster)
         if not running:
             return "no node runs"
-        asked = [(it, it) for it in (running if self._database.per_node else running[:1])]
-        replicas = [(it, REPLICA) for it in running if self._database.replica]
-        problems = await asyncio.gather(*(self._check(cluster, *it) for it in asked + replicas))
+        asked = running if self._database.per_node else running[:1]
+        checks = [self._check(cluster, node, server=node) for node in asked]
+        if self._database.replica:
+            checks += [self._check(cluster, node, server=REPLICA) for node in running]
+        problems = await asyncio.gather(*checks)
         if found := next(filter(None, problems), ""):
             return found
-        writers = [node for node, _ in asked if not self._read_only[node]]
+        writers = [node for node in asked if not self._read_only[node]]
         if not writers:
             return "no node accepts writes"
         if not self._has_table:
             return await self._create_table(cluster, writers[0]) or await self._problem(cluster)
         if hasattr(self._client, "leader"):
             return await self._leader_problem(cluster, running)
-        if len(writers) == 1 < len(asked):
+        has_primary_and_standbys = len(writers) == 1 and len(asked) > 1
+        if has_primary_and_standbys:
             self.statuses = self._statuses
         return ""
 
@@ -263,7 +273,7 @@ class SqlTarget(CustomTarget):
         return not problem, problem
 
     def _trials(self, cluster: Cluster) -> Trials:
-        """They change nothing, because the tables may not exist yet."""
+        """Trials that change nothing, because the tables may not exist yet."""
         return replace(super()._trials(cluster), options=TargetOptions())
 
     async def _check(self, cluster: Cluster, node: str, server: str) -> str:
@@ -293,13 +303,15 @@ class SqlTarget(CustomTarget):
         dialect = session.dialect
         level = self._database.level_at(session)
         named = dialect_of_url(self._options.sql) if self._options.sql else dialect
+        # The run would check the promise of the URL's dialect, although the server gives another.
         is_misjudged = self._options.promise == named.promise(level) != dialect.promise(level)
         if named is not dialect and (is_misjudged or level not in dialect.levels):
             raise UsageError(
                 f"The server is {dialect.title}, whose isolation levels differ from those of "
                 f"{named.title}. Begin the URL with {dialect.name}://."
             )
-        if other := await _levels_in_effect(session, level) - {level_name(level).lower()}:
+        in_effect = await _levels_in_effect(session, level)
+        if other := in_effect - {level_name(level).lower()}:
             raise UsageError(
                 f"{dialect.title} was asked for {level}, but runs {min(other)}. Change the "
                 "server's settings, or pass that level as --isolation."
@@ -341,7 +353,11 @@ async def _variables(session: Session) -> dict[str, str]:
 
 
 async def _levels_in_effect(session: Session, level: str) -> set[str]:
-    """What a server calls the level of a transaction that began at ``level``."""
+    """What a server calls the level of a transaction that began at ``level``.
+
+    Empty if the dialect has no query for it. A transaction still begins, so that the server can
+    refuse the level.
+    """
     with _level_needed(session, level):
         for query in session.dialect.ask_level or ("",):
             await session.begin(level)

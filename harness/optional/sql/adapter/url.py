@@ -48,7 +48,7 @@ class _Parts(NamedTuple):
 
     @classmethod
     def of(cls, url: str) -> _Parts:
-        """People often do not encode a password, so it may have any character.
+        """Splits a URL. People often do not encode a password, so it may have any character.
 
         The login therefore ends at the last @ that is not in a parameter of the driver.
 
@@ -57,11 +57,12 @@ class _Parts(NamedTuple):
         """
         driver = dialect_of_url(url).driver
         text = url.partition("://")[2]
-        ends = [] if text.startswith("/") else [it.start() for it in re.finditer("@", text)]
-        for end in (-1, *ends):
+        at_signs = [] if text.startswith("/") else [it.start() for it in re.finditer("@", text)]
+        no_login = -1
+        for end in (no_login, *at_signs):
             place, _, query = text[end + 1 :].partition("?")
             hosts, slash, database = place.partition("/")
-            login = None if end < 0 else text[:end]
+            login = None if end == no_login else text[:end]
             parts = cls(login, hosts, slash + database, _parameters(query, driver, _is_jdbc(url)))
             is_place = not _may_have_password(parts) and all(map(_HOST.fullmatch, hosts.split(",")))
             if is_place and not any(_ends_login(*it, driver) for it in parts.parameters):
@@ -97,9 +98,11 @@ def _parameters(query: str, driver: str, is_jdbc: bool) -> list[tuple[str, str]]
 def _may_have_password(parts: _Parts) -> bool:
     """Whether what looks like hosts and a database may still belong to the login."""
     login = parts.login or ""
-    is_hidden = _VARIABLE.fullmatch(login.partition(":")[2])
+    if "@" in parts.hosts:
+        return True
+    _, _, password = login.partition(":")
     has_colon = ":" in login + parts.hosts + parts.path
-    return "@" in parts.hosts or ("@" in parts.path and has_colon and not is_hidden)
+    return "@" in parts.path and has_colon and not _VARIABLE.fullmatch(password)
 
 
 def _ends_login(name: str, value: str, driver: str) -> bool:
@@ -131,11 +134,20 @@ def without_password(url: str) -> str:
 
 
 def _hidden(password: str) -> str:
+    """Stores a password in an environment variable, and returns ``${VARIABLE}``.
+
+    It uses the first variable that is not set, or already has this password.
+    """
     if not password or _VARIABLE.fullmatch(password):
         return password
     secret = _checked(unquote(password))
-    names = (PASSWORD if it == 1 else f"{PASSWORD}_{it}" for it in count(1))
-    return next(f"${{{it}}}" for it in names if os.environ.setdefault(it, secret) == secret)
+    variable = PASSWORD
+    numbers = count(2)
+    while True:
+        stored = os.environ.setdefault(variable, secret)
+        if stored == secret:
+            return f"${{{variable}}}"
+        variable = f"{PASSWORD}_{next(numbers)}"
 
 
 def _checked(text: str) -> str:

@@ -99,22 +99,28 @@ def interleave(
         (timed, READ_UNCOMMITTED),
     ):
         order = facts.order(given, actual)
-        if exact := all(order.has(*it) for it in facts.necessary(actual)):
+        exact = all(order.has(*pair) for pair in facts.necessary(actual))
+        if exact:
             break
     else:
         order = facts.order(timed, level)
     events = order.events([Event(it.index, END) for it in anomaly.transactions])
+    if not exact or actual in WITHOUT_SNAPSHOT:
+        return Interleaving(events, frozenset(), exact)
+    return Interleaving(events, _early_snapshots(facts, order, events), exact)
+
+
+def _early_snapshots(facts: _Facts, order: _Order, events: Sequence[Event]) -> frozenset[int]:
+    """The transactions that must miss a write which ends between their BEGIN and first read."""
     at = events.index
     unseen = [*facts.missed, *((read, other) for read, _, other in facts.unclear)]
-    early = {
-        read.of
-        for read, write in unseen
-        if exact
-        and actual not in WITHOUT_SNAPSHOT
-        and order.has(read.begin, write.end)
-        and at(write.end) < min(at(it) for it in facts.reads if it.of == read.of)
-    }
-    return Interleaving(events, frozenset(early), exact)
+    early = set()
+    for read, write in unseen:
+        if order.has(read.begin, write.end):
+            first_read = min(at(event) for event in facts.reads if event.of == read.of)
+            if at(write.end) < first_read:
+                early.add(read.of)
+    return frozenset(early)
 
 
 def asked_of(predicate: Value) -> Value:
@@ -139,10 +145,14 @@ class _Order:
     """A partial order of statements."""
 
     def __init__(self, transactions: Sequence[ShownTransaction]) -> None:
+        """At first, only the statements within each transaction are ordered."""
         self._before: dict[Event, list[Event]] = {}
+        """Statement → its direct predecessors, beginning with the one in its own transaction."""
         self._all_before: dict[Event, set[Event]] = {}
-        for it in transactions:
-            own = [Event(it.index, place) for place in (BEGIN, *range(len(it.steps)), END)]
+        """Statement → its direct and indirect predecessors."""
+        for transaction in transactions:
+            step_places = range(len(transaction.steps))
+            own = [Event(transaction.index, place) for place in (BEGIN, *step_places, END)]
             self._before |= {own[0]: [], **{then: [first] for first, then in pairwise(own)}}
             self._all_before |= {event: {*own[:place]} for place, event in enumerate(own)}
 
@@ -157,14 +167,25 @@ class _Order:
                 self._before[then].append(first)
                 earlier = {first, *self._all_before[first]}
                 for event, before in self._all_before.items():
-                    before |= earlier if event == then or then in before else set()
+                    if event == then or then in before:
+                        before |= earlier
 
     def choose(self, choices: Sequence[tuple[Pair, Pair]]) -> None:
-        """Adds one of two pairs for each choice, first for those that have only one left."""
-        while choices := [it for it in choices if not any(self.has(*pair) for pair in it)]:
-            forced = (it for it in choices if any(self.has(then, first) for first, then in it))
-            choice = next(forced, choices[0])
-            self.demand([it for it in choice if not self.has(it[1], it[0])][:1])
+        """Adds one of the two pairs of each choice, unless the order already has one.
+
+        A choice comes first if the order contradicts one of its pairs, because it is then forced.
+        """
+
+        def is_open(choice: tuple[Pair, Pair]) -> bool:
+            return not any(self.has(first, then) for first, then in choice)
+
+        def is_forced(choice: tuple[Pair, Pair]) -> bool:
+            return any(self.has(then, first) for first, then in choice)
+
+        while choices := [choice for choice in choices if is_open(choice)]:
+            choice = next(filter(is_forced, choices), choices[0])
+            possible = [(first, then) for first, then in choice if not self.has(then, first)]
+            self.demand(possible[:1])
             choices.remove(choice)
 
     def events(self, last: Sequence[Event]) -> tuple[Event, ...]:
@@ -240,6 +261,7 @@ class _Facts:
                 self.real_time.append(pair)
 
     def _learn_from(self, read: Event) -> None:
+        """Notes which writes a read has seen and missed, and what it shows about their order."""
         f, key, answer = self.steps[read]
         if f == SELECT:
             wanted = asked_of(key)
@@ -259,19 +281,25 @@ class _Facts:
             self._of_register(read, answer, values)
 
     def _of_register(self, read: Event, answer: Value, values: Mapping[Event, Value]) -> None:
-        """``values`` has the answer that the read would give after each write of a register."""
-        sources = [it for it, value in values.items() if value == answer]
-        others = [it for it in values if it.of != read.of and it not in sources]
+        """Notes which write of a register a read has seen, and which ones it has missed.
+
+        ``values`` has the answer that the read would give after each write of the register.
+        """
+        sources = [write for write, value in values.items() if value == answer]
+        others = [write for write in values if write.of != read.of and write not in sources]
         if answer is None and not others:
             return  # No write of another transaction would change the answer.
-        if any(it.of == read.of and it < read for it in sources):
+        reads_own_write = any(write.of == read.of and write < read for write in sources)
+        if reads_own_write:
             return
         if answer is None:  # Only the cycle shows whether the row is gone, or was not there yet.
             sources = [
                 it for it in sources if (it.of, read.of, self.steps[it][1]) in self._observed
             ]
-            self.missed += [] if sources else [(read, it) for it in others]
-        for source in (it for it in sources[:1] if it.of != read.of):
+            if not sources:
+                self.missed += [(read, write) for write in others]
+        if sources and sources[0].of != read.of:
+            source = sources[0]
             self.saw.append((read, source))
             self.missed += [(read, it) for it in others if it.of == source.of and it > source]
             self.unclear += [(read, source, it) for it in others if it.of != source.of]
@@ -291,20 +319,23 @@ class _Facts:
 
         order = _Order([*self.transactions.values()])
         order.demand([*given, *self.necessary(level), *combinations(self._as_sent, 2)])
-        unclear = [((it.end, new), _miss(read, it, level)) for read, new, it in self.unclear]
-        order.choose([*unclear, *(apart if level == SNAPSHOT_ISOLATION else locks)])
+        order.choose([*self._hiding(level), *(apart if level == SNAPSHOT_ISOLATION else locks)])
         order.choose(locks)
         # The rest makes the script show the anomaly at other levels, too.
         order.demand((write.end, read) for read, write in clean)
         order.choose(apart)
         for other in (READ_COMMITTED, READ_UNCOMMITTED):
             order.demand(_miss(read, write, other) for read, write in self.missed)
-            order.choose(
-                [((it.end, new), _miss(read, it, other)) for read, new, it in self.unclear]
-            )
+            order.choose(self._hiding(other))
             order.demand((write.end, read.begin) for read, write in clean)
         order.demand(self.real_time)
         return order
+
+    def _hiding(self, level: str) -> list[tuple[Pair, Pair]]:
+        """Two ways to hide each unclear write: it precedes the seen one, or the read misses it."""
+        return [
+            ((other.end, seen), _miss(read, other, level)) for read, seen, other in self.unclear
+        ]
 
     def necessary(self, level: str) -> Iterator[Pair]:
         """The pairs that make a single server at this level give the answers."""
@@ -317,15 +348,16 @@ class _Facts:
                 yield read, write.end
             elif level != READ_UNCOMMITTED:
                 # In MySQL, a row is current after the transaction has written it.
-                own = any(
-                    it.of == read.of and it < read for it in self.writes[self.steps[write][1]]
-                )
-                is_current = level == READ_COMMITTED or (level == REPEATABLE_READ and own)
+                _, key, _ = self.steps[write]
+                has_written = any(it.of == read.of and it < read for it in self.writes[key])
+                is_current = level == READ_COMMITTED or (level == REPEATABLE_READ and has_written)
                 yield write.end, read if is_current else read.begin
         for read, write in self.missed:
-            in_part = any(it == read and seen.of == write.of for it, seen in self.saw)
-            if in_part or self.transactions[write.of].outcome is not Outcome.FAIL:
-                yield _miss(read, write, READ_UNCOMMITTED if in_part else level)
+            saw_same_writer = any(it == read and seen.of == write.of for it, seen in self.saw)
+            if saw_same_writer:
+                yield _miss(read, write, READ_UNCOMMITTED)
+            elif self.transactions[write.of].outcome is not Outcome.FAIL:
+                yield _miss(read, write, level)
 
     def _is_dirty(self, read: Event, write: Event) -> bool:
         """Whether a read saw a write that was aborted, or not the last one of its transaction."""

@@ -68,8 +68,9 @@ class Database:
         spec = plan.spec if plan else RunSpec()
         dialect = sql.dialect_of_url(spec.sql) if spec.sql else sql.DEFAULT
         dialect = sql.DIALECTS.get(ran.dialect, dialect)
-        plain = promise.removeprefix(SESSION)
-        nearest = plain if plain in ASKABLE or "serializable" in plain else SNAPSHOT_ISOLATION
+        promised = promise.removeprefix(SESSION)
+        is_level = promised in ASKABLE or "serializable" in promised
+        nearest = promised if is_level else SNAPSHOT_ISOLATION
         if dialect.promise(nearest) != nearest:  # The level of this name promises something else.
             nearest = SERIALIZABLE
         wanted = spec.isolation or (SERIALIZABLE if spec.sql else nearest)
@@ -123,7 +124,9 @@ def playable(
 def _convincing(
     anomaly: Anomaly, operations: Mapping[int, Operation], database: Database
 ) -> _Script | None:
-    if sum(len(it.steps) + 2 for it in anomaly.transactions) > MOST_STATEMENTS:
+    """Makes a script whose answers no serial order gives. See :func:`playable` for None."""
+    statements = sum(len((BEGIN, *it.steps, END)) for it in anomaly.transactions)
+    if statements > MOST_STATEMENTS:
         return None
     if bystander := database.ran.bystander:
         anomaly = replace(anomaly, transactions=(*anomaly.transactions, bystander))
@@ -160,6 +163,18 @@ class _Numbers:
 
 
 class _Script:
+    """The script of an anomaly: the order of its statements, their sessions and their SQL.
+
+    Attributes:
+        lists: whether the rows hold lists, and not registers.
+        table: the pattern for the script's tables.
+        key, value: convert a key or a value of the run to one that a column can hold.
+        ran: the SQL of the run. It is empty if keys or values had to be replaced.
+        filler: the value that stands for what transactions outside the proof wrote.
+        older_rows: the keys whose rows the set-up creates, with the filler.
+        sessions: the index of a transaction → the name of its session.
+    """
+
     def __init__(
         self,
         anomaly: Anomaly,
@@ -201,6 +216,7 @@ class _Script:
 
     def _older_rows(self) -> Iterator[Value]:
         """The keys whose rows other transactions created. In the script, they have the filler."""
+        # Each key with the only transaction that can see its row. None if all transactions can.
         created: set[tuple[Value, int | None]] = set()
         for event in (it for it in self.order.events if it in self.ran.steps):
             _, key, _ = step = self._step(event)
@@ -213,11 +229,12 @@ class _Script:
 
     def _sql(self, step: Step, event: Event | None = None) -> tuple[str, ...]:
         """The statements that ran for a step, or else plain ones. Adds its table to the script."""
-        name, secondary = self.homes[step[1]][:2] if step[1] in self.homes else ("", "")
-        own = self.table.name + (f"_{len(self.tables) + 1}" if self.tables else "")
-        table = self.tables.setdefault(
-            name, self.table._replace(name=own, secondary=clean(secondary))
-        )
+        _, key, _ = step
+        name, secondary = self.homes[key][:2] if key in self.homes else ("", "")
+        if name not in self.tables:
+            new_name = self.table.name + (f"_{len(self.tables) + 1}" if self.tables else "")
+            self.tables[name] = self.table._replace(name=new_name, secondary=clean(secondary))
+        table = self.tables[name]
         if event and (sent := self.ran.steps.get(event)):
             return tuple(clean(renamed(it, {name: table.name})) for it in sent.statements)
         return (attempts(step, table, self.database.dialect)[0].with_literals(),)
@@ -244,19 +261,25 @@ class _Script:
             processes.setdefault(known.process if known else (event.of,), []).append(event.of)
         apart = {(it.before, it.after) for it in self.anomaly.cycle if it.kind == "realtime"}
         sessions: list[list[int]] = []
-        for own in processes.values():
-            free = [
-                session
-                for session in sessions
-                if at(Event(session[-1], END)) < at(Event(own[0], BEGIN))
-                and self._node(session[-1]) == self._node(own[0])
-                and apart.isdisjoint((before, after) for before in session for after in own)
-            ]
+
+        def free_from(session: list[int]) -> int:
+            return at(Event(session[-1], END))
+
+        def can_take(session: list[int], process: list[int]) -> bool:
+            return (
+                free_from(session) < at(Event(process[0], BEGIN))
+                and self._node(session[-1]) == self._node(process[0])
+                and apart.isdisjoint((before, after) for before in session for after in process)
+            )
+
+        for process in processes.values():
+            free = [session for session in sessions if can_take(session, process)]
             if free and len(sessions) > 1:
-                min(free, key=lambda it: at(Event(it[-1], END))).extend(own)
+                min(free, key=free_from).extend(process)
             else:
-                sessions.append(own)
-        names = [*ascii_uppercase, *map(str, range(27, len(sessions) + 1))]
+                sessions.append(process)
+        numbers = range(len(ascii_uppercase) + 1, len(sessions) + 1)
+        names = [*ascii_uppercase, *map(str, numbers)]
         return {it: name for name, own in zip(names, sessions, strict=False) for it in own}
 
     def _node(self, index: int) -> str:
@@ -310,11 +333,12 @@ class _Script:
                 "No order of the statements gives these answers on one server with current data. "
                 "This order keeps the times of the run. You may need its replicas, faults or load."
             )
-        if any(
+        has_shortened_answers = any(
             it.outcome is Outcome.OK and step[2] is not None and step_words(step) != words
             for it in self.anomaly.transactions
             for step, words in zip(it.steps, it.words, strict=True)
-        ):
+        )
+        if has_shortened_answers:
             yield "The answers are those of the run, without what other transactions wrote."
         if self.older_rows:
             yield f"The value {self.filler} stands for what other transactions wrote."
@@ -331,6 +355,8 @@ class _Script:
         return self.database.begin(line.server) if line.action == sql.BEGIN else (line.action,)
 
     def _lines(self) -> Iterator[Line]:
+        """Yields the rows that existed, the statements of the transactions, and the final reads."""
+
         def with_sql(line: Line, event: Event | None = None) -> Line:
             assert not isinstance(line.action, str)
             return line._replace(statements=self._sql(line.action, event))
@@ -373,7 +399,8 @@ class _Script:
         for key in keys:
             writes = [it for it in done if it[1] == key and not is_read(it)]
             values = tuple(None if f == DELETE else value for f, _, value in writes)
-            yield READ, key, values if self.lists else (None, *values)[-1]
+            last_value = values[-1] if values else None
+            yield READ, key, values if self.lists else last_value
 
     def _numbered(self, step: Step) -> Step:
         """A step with numbers that the table can hold."""
@@ -386,7 +413,8 @@ class _Script:
         """The answer of a read as the database's shell shows it."""
         rows = [(self.key(key), self.value(it)) for key, it in self._rows(read) if it is not None]
         if read[0] == SELECT:
-            found = sorted(rows[1:], key=lambda it: it[0] if isinstance(it[0], int) else 0)
+            matches = rows[1:]  # The first row has the value that the predicate asks for.
+            found = sorted(matches, key=lambda it: it[0] if isinstance(it[0], int) else 0)
             return answer_words([[*map(str, it)] for it in found])
         if read[1] in self.older_rows and (self.lists or not rows):
             rows.insert(0, (read[1], self.filler))

@@ -27,14 +27,18 @@ def may_be_serial(
         for it in transactions
         if it.outcome is not Outcome.FAIL
     }
+    # A state of the search has the transactions that are left, and the rows after the others.
     stack = [(frozenset(steps), frozenset[tuple[Value, Value]]())]
     seen = {*stack}
     while stack:
         left, rows = stack.pop()
-        if len(seen) > MOST_STATES or (not left and _after(last, dict(rows)) is not None):
+        if len(seen) > MOST_STATES:
+            return True
+        if not left and _after(last, dict(rows)) is not None:
             return True
         first_end = min((at[Event(it, END)] for it in left), default=0)
-        for index in (it for it in left if at[Event(it, BEGIN)] < first_end):
+        may_come_next = (index for index in left if at[Event(index, BEGIN)] < first_end)
+        for index in may_come_next:
             if (after := _after(steps[index], dict(rows))) is not None:
                 new = {(left - {index}, frozenset(after.items()))} - seen
                 seen |= new

@@ -66,12 +66,12 @@ def what_ran(anomaly: Anomaly, record: RunRecord, bystander: int | None = None) 
             ran.times[Event(index, END)] = transcript.ended_ns
         else:
             keys = _keys(anomaly)
-            own = [
-                it for it, sent in pairs if sent.answered_ns and not is_read(it) and it[1] in keys
-            ]
-            words = tuple(map(step_words, own))
-            shown[index] = ShownTransaction(index, "a bystander", Outcome.FAIL, (*own,), words)
-            ran.bystander = shown[index] if own else None
+            answered = (step for step, sent in pairs if sent.answered_ns)
+            writes = tuple(step for step in answered if not is_read(step) and step[1] in keys)
+            words = tuple(map(step_words, writes))
+            shown[index] = ShownTransaction(index, "a bystander", Outcome.FAIL, writes, words)
+            ran.bystander = shown[index] if writes else None
+        # A proof shows only some steps, in their order. So each search continues the previous one.
         rest = iter(pairs)
         for place, step in enumerate(shown[index].steps):
             if found := next((it for it in rest if _is_shown_as(it[0], step, written)), None):
@@ -94,7 +94,11 @@ def what_ran(anomaly: Anomaly, record: RunRecord, bystander: int | None = None) 
 
 
 def _concurrent(anomaly: Anomaly, record: RunRecord) -> Iterator[tuple[int, SentStep]]:
-    """Reads count too, because their statements may lock or rewrite a row."""
+    """Yields the steps of committed transactions on keys that the proof wrote at the same time.
+
+    Each comes with the index of its transaction. Reads count too, because their statements may lock
+    or rewrite a row.
+    """
     if not record.transcripts:
         return
     written = {
@@ -121,7 +125,11 @@ def _concurrent(anomaly: Anomaly, record: RunRecord) -> Iterator[tuple[int, Sent
 def _earliest(
     bystander: ShownTransaction, anomaly: Anomaly, times: Mapping[Event, int]
 ) -> Iterator[tuple[Event, int]]:
-    """A write takes effect before its answer, as soon as the previous writer has ended."""
+    """Yields a time for each write of a bystander: just after the key's previous writer ended.
+
+    The write took effect then, even if its answer came later. Without such a writer in the proof,
+    the time is just after the answer.
+    """
     for place, (_, key, _) in enumerate(bystander.steps):
         event = Event(bystander.index, place)
         ends = (
@@ -133,12 +141,23 @@ def _earliest(
 
 
 def _is_shown_as(step: Step, shown: Step, written: set[tuple[Value, Value]]) -> bool:
-    """Whether a proof shows a step in this way. It leaves out what others wrote."""
+    """Whether a ``step`` of the run is the one that a proof has ``shown``.
+
+    A proof leaves out the parts of an answer that transactions outside it wrote. ``written`` has
+    the key and the value of each write in the proof.
+    """
     f, key, answer = step
-    if step[:2] != shown[:2] or not (isinstance(answer, tuple) and isinstance(shown[2], tuple)):
+    shown_f, shown_key, shown_answer = shown
+    if (f, key) != (shown_f, shown_key):
+        return False
+    if not (isinstance(answer, tuple) and isinstance(shown_answer, tuple)):
         return step == shown
-    kept = (it for it in answer if it in shown[2] or ((key, it) if f == READ else it) in written)
-    return (*kept,) == shown[2]
+    kept = []
+    for part in answer:
+        row = (key, part) if f == READ else part
+        if part in shown_answer or row in written:
+            kept.append(part)
+    return tuple(kept) == shown_answer
 
 
 def _keys(anomaly: Anomaly) -> set[Value]:
