@@ -101,7 +101,7 @@ class _Suspect:
     _cpu_s: float = 0.0
 
     def tick(self) -> float:
-        """Returns the processor time since the last tick."""
+        """Counts a tick. Returns the processor time since the previous one, or 0 at the first."""
         before_s = self._cpu_s
         self._cpu_s = cpu_s(self.thread)
         used_s = max(0.0, self._cpu_s - before_s) if self.ticks else 0.0
@@ -215,24 +215,30 @@ class ClientWatch:
         return [thread for thread in threading.enumerate() if _owners.get(thread) is self]
 
     def _watch(self) -> None:
+        """Examines the clients at each tick. After the run, stops those that still spin."""
         switch_s = sys.getswitchinterval()
         while not self._ended.wait(TICK_S):
             self._ping_loops()
             self._examine_suspects()
         self._stop_busy_threads()
-        if switch_s > 2 * SWITCH_S:  # Otherwise the watch of an earlier run restores it.
+        was_usual = switch_s > 2 * SWITCH_S
+        if was_usual:  # Otherwise the watch of an earlier run restores the interval.
             sys.setswitchinterval(switch_s)
 
     def _ping_loops(self) -> None:
+        """Sends a callback to each loop with none pending. A loop is suspect until it answers."""
         for loop, thread in self._loops.copy().items():
-            suspect = self._suspects.get(thread) if thread else None
-            if thread and (suspect is None or suspect.is_finished()):
+            if not thread:  # The loop has not run ``_enter`` yet.
+                continue
+            suspect = self._suspects.get(thread)
+            if suspect is None or suspect.is_finished():
                 answered = threading.Event()
                 with suppress(RuntimeError):  # The loop is closed.
                     loop.call_soon_threadsafe(answered.set)
                     self._suspects[thread] = _Suspect(thread, answered.is_set, has_loop=True)
 
     def _examine_suspects(self) -> None:
+        """Drops the finished suspects, and examines the overdue ones, the busiest first."""
         used_s = 0.0
         for thread, suspect in self._suspects.copy().items():
             if suspect.is_finished() or not thread.is_alive():
@@ -243,18 +249,22 @@ class ClientWatch:
         is_dominant = used_s > (process_s - self._process_s) / 2
         self._process_s = process_s
         self._dominant_s = self._dominant_s + used_s if is_dominant else 0.0
-        if self._dominant_s >= SPIN_S / 5:
+        are_suspects_busy = self._dominant_s >= SPIN_S / 5
+        if are_suspects_busy:
             sys.setswitchinterval(min(SWITCH_S, sys.getswitchinterval()))
         # Each of many spinning threads gets only a small share of the processor.
         least_s = BUSY_S if self._dominant_s >= SPIN_S else SPIN_S
-        for suspect in sorted(self._suspects.copy().values(), key=lambda one: -one.used_s):
-            if suspect.ticks >= (BLOCKED_TICKS if suspect.has_loop else OVERDUE_TICKS):
+        for suspect in sorted(self._suspects.copy().values(), key=lambda other: -other.used_s):
+            allowed_ticks = BLOCKED_TICKS if suspect.has_loop else OVERDUE_TICKS
+            if suspect.ticks >= allowed_ticks:
                 self._examine(suspect, spins=suspect.used_s >= least_s)
 
     def _examine(self, suspect: _Suspect, *, spins: bool) -> None:
+        """Reports how an overdue thread is stuck. Interrupts it if it spins and no caller waits."""
         thread = suspect.thread
-        if not (suspect.has_loop or spins or suspect.ticks == OVERDUE_TICKS):
-            return
+        is_newly_overdue = suspect.ticks == OVERDUE_TICKS
+        if not (suspect.has_loop or spins or is_newly_overdue):
+            return  # A thread that only waits is examined once.
         stack = stack_of(thread)
         if not stack or _is_importing(stack):
             return
@@ -276,17 +286,18 @@ class ClientWatch:
     def _stop_busy_threads(self) -> None:
         """Interrupts the threads that never sleep after the run, which include a driver's own."""
         busy = self._threads() if self._was_stuck else []
-        ticks = Counter[threading.Thread]()
+        spin_ticks = Counter[threading.Thread]()
         calm_ticks = 0
         while busy and calm_ticks < BLOCKED_TICKS:
             shares = _awake_shares()
             busy = [thread for thread in busy if shares.get(thread, 0) * TICK_S >= BUSY_S]
             spinning = _never_sleeping(shares).intersection(busy)
             calm_ticks = 0 if spinning else calm_ticks + 1
-            ticks.update(spinning)
+            spin_ticks.update(spinning)
             for thread in spinning:
-                if ticks[thread] >= OVERDUE_TICKS and not _is_importing(stack_of(thread)):
-                    interrupt(thread, for_good=ticks[thread] >= OVERDUE_TICKS + INTERRUPTIONS)
+                if spin_ticks[thread] >= OVERDUE_TICKS and not _is_importing(stack_of(thread)):
+                    earlier_tries = spin_ticks[thread] - OVERDUE_TICKS
+                    interrupt(thread, for_good=earlier_tries >= INTERRUPTIONS)
 
 
 def _awake_shares() -> dict[threading.Thread, float]:
@@ -313,7 +324,7 @@ def _never_sleeping(shares: dict[threading.Thread, float]) -> set[threading.Thre
 
 
 def _is_importing(stack: tuple[Frame, ...]) -> bool:
-    """A large driver needs seconds for its import, and an interruption would leave half of it."""
+    """Whether a thread imports a module. That can take seconds, and must not be cut short."""
     return any(frame.file.startswith("<frozen importlib") for frame in stack)
 
 
@@ -348,6 +359,8 @@ class _NewThreads:
 
 
 def _as_daemon(start: Callable[[threading.Thread], None]) -> Callable[..., None]:
+    """Wraps ``Thread.start``, so that a client's new threads are daemons and share its watch."""
+
     @wraps(start)
     def start_as_daemon(thread: threading.Thread) -> None:
         owner = _owners.get(threading.current_thread())

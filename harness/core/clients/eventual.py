@@ -52,26 +52,38 @@ class Calls:
     def _with(self, name: str, outcome: Outcome) -> list[MadeCall]:
         if name not in self._names:
             raise unknown("operation", str(name), self._names)
-        return [MadeCall(*row[2:]) for row in self._rows if row[:2] == [name, outcome.value]]
+        return [
+            MadeCall(arguments, result)
+            for method, ended_as, arguments, result in self._rows
+            if method == name and ended_as == outcome.value
+        ]
 
 
 def calls_by_key(app: Application, operations: Iterable[Operation]) -> dict[Value, Value]:
-    """The rows for :class:`Calls`. Attempts with the same unique argument are one call."""
-    keys: dict[Value, dict[object, Value]] = {}
+    """The rows for :class:`Calls` by key. Each has a method, an outcome, arguments and a result.
+
+    Failed calls are left out. Attempts with the same unique argument are one call, which counts as
+    acknowledged if any attempt was. If keys need a set-up, it must succeed before their first call.
+    """
+    rows_by_key: dict[Value, dict[object, Value]] = {}
     prepared = set()
-    for made in sorted(operations, key=lambda made: made.index):
-        call = made.call
-        method = app.methods[made.call.f]
-        if method is app.set_up and made.outcome is Outcome.OK and call.key not in keys:
+    for attempt in sorted(operations, key=lambda operation: operation.index):
+        call = attempt.call
+        method = app.methods[call.f]
+        if method is app.set_up and attempt.outcome is Outcome.OK and call.key not in rows_by_key:
             prepared.add(call.key)
         elif method in app.operations:
-            rows = keys.setdefault(call.key, {})
-            identity = call if method.unique else made.index
-            if made.outcome is not Outcome.FAIL:
-                row = (method.name, made.outcome.value, call.value, made.result)
-                rows[identity] = row if made.outcome is Outcome.OK else rows.get(identity, row)
+            rows = rows_by_key.setdefault(call.key, {})
+            identity = call if method.unique else attempt.index
+            row = (method.name, attempt.outcome.value, call.value, attempt.result)
+            if attempt.outcome is Outcome.OK:
+                rows[identity] = row
+            elif attempt.outcome is Outcome.INFO:
+                rows.setdefault(identity, row)
     return {
-        key: (*rows.values(),) for key, rows in keys.items() if key in prepared or not app.set_up
+        key: tuple(rows.values())
+        for key, rows in rows_by_key.items()
+        if key in prepared or not app.set_up
     }
 
 
@@ -89,6 +101,8 @@ class WithCalls(ClientWrapper):
 async def evaluate(app: Application, rule: Any, key: Value, rows: Any) -> Value:
     """Calls a rule, which is a bound method. Waits only if it is a coroutine.
 
+    Returns True if the rule holds, and otherwise the fields of a :class:`FailedAssertion`.
+
     Raises:
         Failed: the rule has a mistake. Any other exception means that the system gave no answer.
     """
@@ -100,19 +114,20 @@ async def evaluate(app: Application, rule: Any, key: Value, rows: Any) -> Value:
     except AssertionError as error:
         return (*await explain(error),)
     except (UsageError, *_SUSPECT) as error:
-        _, *inner = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
+        _, *called_code = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
         marked = (getattr(rule.__self__, method.name) for method in (*app.queries, *app.operations))
-        if any(inspect.unwrap(method).__code__ in inner for method in marked):
+        if any(inspect.unwrap(method).__code__ in called_code for method in marked):
             raise  # The method works during the load, so the system's answer was unusual.
-        if isinstance(error, UsageError) or not inner or inner[-1].co_filename == code.co_filename:
+        is_in_file_of_rule = not called_code or called_code[-1].co_filename == code.co_filename
+        if isinstance(error, UsageError) or is_in_file_of_rule:
             raise Failed(MISTAKE + raised(error, inspect.unwrap(rule))) from None
         raise
     if holds is False:
         return (*FailedAssertion(f"its condition {place}"),)
-    if holds is not True and not (holds is None and can_raise(rule)):
-        words = f"the result {holds!r:.60} {place}. Use assert, or return True or False"
-        raise Failed(MISTAKE + words)
-    return True
+    if holds is True or (holds is None and can_raise(rule)):
+        return True
+    words = f"the result {holds!r:.60} {place}. Use assert, or return True or False"
+    raise Failed(MISTAKE + words)
 
 
 def at_once(evaluation: Coroutine[Any, Any, Value]) -> Any:

@@ -111,6 +111,7 @@ def _is_library(module: str, file: str) -> bool:
 
 
 def _is_added(module: str) -> bool:
+    """Whether :func:`add_user_module` has recorded a module, or a package that contains it."""
     return any(f"{module}.".startswith(f"{name}.") for name in _modules)
 
 
@@ -138,7 +139,10 @@ def _place(code: CodeType, line: int = 0) -> str:
 
 
 def _misfit(error: BaseException) -> str:
-    """The place of a definition that lacks a member or a parameter, and is in no traceback."""
+    """Where the user has defined the class or function that lacks a member or a parameter.
+
+    No traceback shows this place. The result is empty for other errors.
+    """
     if isinstance(error, AttributeError):
         kind = error.obj if isinstance(error.obj, type) else type(error.obj)
         file = getattr(sys.modules.get(kind.__module__), "__file__", None)
@@ -188,19 +192,24 @@ def is_typo(error: BaseException) -> bool:
         return origin.is_typo
     if not is_raised_by_user(error):
         return False
-    if not (frames := _frames(error)) or isinstance(error, ImportError):
+    frames = [frame for frame, _ in _frames(error)]
+    if not frames or isinstance(error, ImportError):
         return True
-    modules = {_module(frame) for frame, _ in frames}
+    modules = {_module(frame) for frame in frames}
     if isinstance(error, AttributeError) and inspect.ismodule(error.obj):
         modules.add(error.obj.__name__)
-    elif isinstance(error, AttributeError) and error.obj is frames[0][0].f_locals.get(
-        "self", error
-    ):
+    elif isinstance(error, AttributeError) and _is_self(error.obj, frames[0]):
         modules.update(base.__module__ for base in type(error.obj).__mro__)
     elif not isinstance(error, NameError) or isinstance(error, UnboundLocalError):
         return False
     # A fault may have kept the code from setting the name, for example to a connection.
     return not any(error.name in _assigned(sys.modules[name]) for name in modules & {*sys.modules})
+
+
+def _is_self(owner: object, frame: FrameType) -> bool:
+    """Whether a frame is that of a method of ``owner``."""
+    variables = frame.f_locals
+    return "self" in variables and variables["self"] is owner
 
 
 @lru_cache(maxsize=64)
@@ -233,10 +242,12 @@ def mistake(error: BaseException, lead: str = "Your code has a mistake") -> Mist
 
 
 def _details(error: BaseException) -> str:
+    """The traceback from the user's first frame on, without lines of code."""
     if origin := _origin(error):
         return origin.details
     trace = traceback.TracebackException.from_exception(error)
-    del trace.stack[: len(trace.stack) - len(_frames(error))]
+    frames_before_user = len(trace.stack) - len(_frames(error))
+    del trace.stack[:frames_before_user]
     is_of_group = isinstance(error.__cause__, BaseExceptionGroup)  # It would repeat the error.
     return without_source(trace.format(chain=not is_of_group)).rstrip()
 
