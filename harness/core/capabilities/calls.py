@@ -17,6 +17,9 @@ HITS = "hit_calls"
 KILLS = AFTER, BEFORE = "kill-after", "kill-before"
 """The actions of a :class:`Step` that kill the caller."""
 
+_SHORTEST_TELLING_TEXT = 2
+_LEAST_TELLING_NUMBER = 10_000
+
 
 @dataclass(slots=True)
 class Trap:
@@ -112,15 +115,18 @@ class TrapsCalls(Protocol):
 
 
 def telling_values(call: Call) -> Iterator[str]:
-    """The arguments and then the key of a call, except numbers that could occur by chance."""
-    parts: list[Value] = [call.key, call.value]
-    while parts:
-        match parts.pop():
+    """Yields the texts and numbers in a call's arguments, and then those in its key.
+
+    Short texts and small numbers are left out, because they could occur anywhere by chance.
+    """
+    pending: list[Value] = [call.key, call.value]
+    while pending:
+        match pending.pop():
             case Record() as record:
-                parts += [value for _, value in record.items]
+                pending += [value for _, value in record.items]
             case tuple() as values:
-                parts += values
-            case str() as text if len(text) > 1:
+                pending += values
+            case str() as text if len(text) >= _SHORTEST_TELLING_TEXT:
                 yield text
-            case int() as number if number > 9999:
+            case int() as number if number >= _LEAST_TELLING_NUMBER:
                 yield str(number)

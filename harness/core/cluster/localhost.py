@@ -44,8 +44,11 @@ class Localhost:
 
     def node_at(self, host: object, port: object) -> str | None:
         """The node to which an address such as localhost:8002 leads, if any."""
-        owners = (node for node, ports in self.ports.items() if port in ports)
-        return next(owners, None) if host in _HOSTS else None
+        if host in _HOSTS:
+            for node, ports in self.ports.items():
+                if port in ports:
+                    return node
+        return None
 
     def own_port(self, node: str, port: int) -> int:
         """The port of a node that corresponds to a port of any node. Other ports stay the same."""

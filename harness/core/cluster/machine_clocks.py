@@ -80,27 +80,27 @@ class MachineClock:
     def __init__(self, readings: Iterable[ClockReading]) -> None:
         kept: list[ClockReading] = []
         for new in readings:
-            # A slow answer is left out if its neighbours alone give a smaller error.
-            while len(kept) > 1 and _error(kept[-2], new) <= max(
-                _error(kept[-2], kept[-1]), _error(kept[-1], new)
-            ):
+            while len(kept) > 1 and _is_needless(kept[-1], before=kept[-2], after=new):
                 kept.pop()
             kept.append(new)
         self.last = kept[-1]
-        self._times = [it.monotonic_ns for it in kept]
-        self._offsets = [it.offset_ns for it in kept]
-        self.error_ns = max((_error(*it) for it in pairwise(kept)), default=self.last.error_ns)
-        self.wall_offset_ns = min(kept, key=lambda it: it.error_ns).wall_offset_ns
-        steps = max(abs(it.wall_offset_ns - self.wall_offset_ns) for it in kept)
-        self.wall_error_ns = self.error_ns + steps
+        self._times = [reading.monotonic_ns for reading in kept]
+        self._offsets = [reading.offset_ns for reading in kept]
+        self.error_ns = max((_error(*pair) for pair in pairwise(kept)), default=self.last.error_ns)
+        fastest = min(kept, key=lambda answer: answer.error_ns)
+        self.wall_offset_ns = fastest.wall_offset_ns
+        wall_change_ns = max(abs(reading.wall_offset_ns - self.wall_offset_ns) for reading in kept)
+        self.wall_error_ns = self.error_ns + wall_change_ns
 
     def to_harness(self, monotonic_ns: int) -> int:
         """Converts a time of the machine's CLOCK_MONOTONIC. The order of times stays the same."""
         times = self._times
         offsets = self._offsets
         after = bisect_right(times, monotonic_ns)
-        if not 0 < after < len(times):
-            return monotonic_ns - offsets[-1 if after else 0]
+        if after == 0:  # The time is before the first reading.
+            return monotonic_ns - offsets[0]
+        if after == len(times):
+            return monotonic_ns - offsets[-1]
         before = after - 1
         change = (offsets[after] - offsets[before]) * (monotonic_ns - times[before])
         return monotonic_ns - offsets[before] - change // (times[after] - times[before])
@@ -117,6 +117,12 @@ def _error(first: ClockReading, second: ClockReading) -> int:
     return max(first.error_ns, second.error_ns) + change + round(unnoticed)
 
 
+def _is_needless(reading: ClockReading, *, before: ClockReading, after: ClockReading) -> bool:
+    """Whether the neighbours of a reading alone give no larger error, as after a slow answer."""
+    return _error(before, after) <= max(_error(before, reading), _error(reading, after))
+
+
 def uncertainty_ns(clocks: Mapping[str, MachineClock]) -> int:
     """Two corrected times that are closer than this may be in the wrong order."""
-    return sum(sorted(clock.error_ns for clock in clocks.values())[-2:])
+    two_largest = sorted(clock.error_ns for clock in clocks.values())[-2:]
+    return sum(two_largest)

@@ -44,8 +44,9 @@ def lines_since(log: Path, offset: int) -> list[str]:
     size = log_size(log)
     try:
         with log.open("rb") as file:
-            # A log that is shorter than before was replaced.
-            file.seek(max(offset if offset <= size else 0, size - TAIL_BYTES))
+            was_replaced = size < offset
+            start = 0 if was_replaced else offset
+            file.seek(max(start, size - TAIL_BYTES))
             return last_lines_of(file.read())
     except OSError:
         return []

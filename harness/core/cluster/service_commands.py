@@ -33,6 +33,7 @@ def as_server(tables: object) -> str:
 
 
 def _with_heading(name: str, table: Any, tables: Mapping[str, Any]) -> str:
+    """The heading and the command of one service. Raises UsageError if its table is wrong."""
     if not re.fullmatch(NAME, name) or name in _PLACEHOLDERS:
         raise UsageError(
             f"A service cannot be called {name!r}. Use up to 30 lower-case letters, digits, - and "
@@ -78,11 +79,13 @@ def service_commands(server: str) -> dict[Service, str]:
     parts: list[tuple[Service, list[str]]] = []
     for word in _words(server):
         if heading := _HEADING.fullmatch(word):
-            nodes = replica_names(heading[1], int(heading[2] or 1))
-            after = tuple(heading[3].split(",")) if heading[3] else ()
-            parts.append((Service(heading[1], nodes, after=after), []))
+            name, node_count, awaited = heading.groups()
+            nodes = replica_names(name, int(node_count or 1))
+            after = tuple(awaited.split(",")) if awaited else ()
+            parts.append((Service(name, nodes, after=after), []))
         elif parts:
-            parts[-1][1].append(word)
+            _, command = parts[-1]
+            command.append(word)
     _check([service for service, _ in parts])
     return {
         replace(service, has_folder=any("{data}" in word for word in words)): shlex.join(words)
@@ -98,13 +101,16 @@ def written_commands(server: str) -> dict[str, str]:
     words: list[str] = []
     for word in written_words(server):
         if heading := _HEADING.fullmatch(word.strip("'")):
-            words = commands[heading[1]] = []
+            service = heading[1]
+            words = []
+            commands[service] = words
         else:
             words.append(word)
     return {name: " ".join(words) for name, words in commands.items()}
 
 
 def _check(services: list[Service]) -> None:
+    """Raises UsageError for repeated names, too many nodes, and impossible waits."""
     names = Counter(name for service in services for name in {service.name, *service.nodes})
     for name in names:
         if names[name] > 1:

@@ -86,8 +86,8 @@ def data_services(services: Collection[Service]) -> list[Service]:
 
     If clients call a service that has data, the others only help it, as coordinators do.
     """
-    having = [service for service in services if service.may_hold_data]
-    return [service for service in having if service.serves_clients] or having or [*services]
+    holders = [service for service in services if service.may_hold_data]
+    return [service for service in holders if service.serves_clients] or holders or [*services]
 
 
 def services_of(cluster: Cluster) -> tuple[Service, ...]:
@@ -110,10 +110,12 @@ async def open_ports(cluster: Cluster, node: str) -> set[int]:
     """The TCP ports on which other nodes can reach a node. Empty if they are unknown."""
     with suppress(HarnessError):
         if isinstance(cluster.network, SeesConnections):
-            found = await cluster.network.listening(node)
-            shared = localhost_of(cluster).ports.get(node, ())
+            listening = await cluster.network.listening(node)
+            localhost_ports = localhost_of(cluster).ports.get(node, ())
             return {
-                port for host, port in found if port in shared or not ip_address(host).is_loopback
+                port
+                for host, port in listening
+                if port in localhost_ports or not ip_address(host).is_loopback
             }
     return set()
 

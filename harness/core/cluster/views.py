@@ -18,6 +18,6 @@ def view_of(real: T, without: tuple[str, ...] = (), /, **own: object) -> T:
             return property(lambda _: own[name])
         return property(lambda _: getattr(real, name))
 
-    names = (it for it in dir(real) if not it.startswith("__") and hasattr(real, it))
+    names = (name for name in dir(real) if not name.startswith("__") and hasattr(real, name))
     attributes = {name: attribute(name) for name in names if name not in without}
     return cast(T, type(type(real).__name__, (), attributes)())

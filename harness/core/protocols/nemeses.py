@@ -19,6 +19,9 @@ from harness.core.util.reference_counts import ReferenceCounts
 from harness.core.values import Value
 from harness.core.walks import Scene
 
+_CLEARLY_BUSIER = 1.25
+"""A node with more than this multiple of any other node's packets is guessed to be the leader."""
+
 
 @dataclass(frozen=True, slots=True)
 class FaultContext:
@@ -75,7 +78,7 @@ class FaultContext:
             for link, count in self.traffic.items():
                 packets.update(dict.fromkeys(link, count))
             match packets.most_common(2):
-                case [(busiest, most), (_, fewer)] if most > 1.25 * fewer:
+                case [(busiest, most), (_, fewer)] if most > _CLEARLY_BUSIER * fewer:
                     return busiest
             return self.cluster.nodes[self.number % len(self.cluster.nodes)]
         status = await self.leading(timeout_s)
@@ -94,10 +97,14 @@ class FaultContext:
         if leaders and all(status.node in self.seen.sharded for status in leaders):
             turn = self.seen.leader_turns.setdefault(self.id, len(self.seen.leader_turns))
             return sorted(leaders, key=lambda status: status.node)[turn % len(leaders)]
-        if not any(it.term for it in statuses.values()):
-            named = {node: node if it in leaders else it.leader for node, it in statuses.items()}
+        reports_terms = any(status.term for status in statuses.values())
+        if not reports_terms:
+            named = {
+                node: node if status in leaders else status.leader
+                for node, status in statuses.items()
+            }
             terms = self.seen.succession.terms(named, len(self.cluster.nodes))
-            leaders = [replace(it, term=terms[it.node]) for it in leaders]
+            leaders = [replace(status, term=terms[status.node]) for status in leaders]
         return max(leaders, key=lambda status: status.term, default=None)
 
     def take(self, what: str, things: Iterable[Any]) -> None:
