@@ -96,21 +96,27 @@ def listed_crashes(results: Iterable[CheckResult]) -> list[ListedCrash]:
     """The findings of a search. Empty for other runs."""
     figures = (result.figures for result in results if result.checker == CRASH_STATES)
     listed: Any = thaw(next(figures, {}).get("findings", ()))
+    # A stored run can contain any text, so only the folders that a search creates count.
     return [
         ListedCrash(
-            cause=one["cause"],
-            sentence=one["sentence"],
-            folder=one["folder"],
-            symptom=one.get("symptom", ""),
-            diagnosis=_diagnosis(one["diagnosis"]) if "diagnosis" in one else None,
+            cause=entry["cause"],
+            sentence=entry["sentence"],
+            folder=entry["folder"],
+            symptom=entry.get("symptom", ""),
+            diagnosis=_diagnosis(entry["diagnosis"]) if "diagnosis" in entry else None,
         )
-        for one in listed
-        if re.fullmatch(r"(findings/\d+)?", one["folder"])
+        for entry in listed
+        if re.fullmatch(r"(findings/\d+)?", entry["folder"])
     ]
 
 
 def _diagnosis(stored: dict[str, Any]) -> Diagnosis:
-    known = {one.name: stored[one.name] for one in fields(Diagnosis) if one.name in stored}
+    """Reads a diagnosis from JSON data. Unknown fields are left out."""
+    known = {
+        declared.name: stored[declared.name]
+        for declared in fields(Diagnosis)
+        if declared.name in stored
+    }
     for name in ("faults", "added_syncs", "guesses"):
         known[name] = tuple(stored.get(name, ()))
     return Diagnosis(**known)

@@ -125,12 +125,17 @@ class _Watch:
         self._renew()
 
     def _renew(self) -> None:
+        """Starts the budget of time and memory again."""
         self._deadline = min(self._limits.until, time.perf_counter() + TIME_S * self._scale)
         self._first_bytes = resident()
         self._late_since: tuple[float, float] | None = None
 
     def run(self, make: Callable[[], T]) -> T:
-        """Returns ``make()``. An enclosing extra does not pay for one that had to be stopped."""
+        """Returns ``make()``, or raises ``_Stopped``.
+
+        The watch of an enclosing extra pauses meanwhile. If this extra is stopped, the enclosing
+        one gets a new budget.
+        """
         outer = _ENCLOSING.get()
         try:
             _ENCLOSING.set(self)
@@ -156,6 +161,7 @@ class _Watch:
             self._armed = armed
 
     def _watch(self) -> None:
+        """Polls the budget in a second thread, and raises ``_Stopped`` in the watched thread."""
         _STARTING.discard(self._running)
         wait_s = POLL_S
         while not self._running.acquire(timeout=wait_s):
@@ -172,16 +178,19 @@ class _Watch:
                 wait_s = 1.0  # Python ignores an exception in a finalizer, so it is repeated.
 
     def _reached(self) -> str:
-        most = min(MEMORY_BYTES * self._scale, max(self._limits.memory_bytes, LEAST_BYTES))
-        if resident() - self._first_bytes > most:
+        """Names the limit that the extra has exceeded: ``memory`` or ``time``. Empty if none."""
+        most_bytes = min(MEMORY_BYTES * self._scale, max(self._limits.memory_bytes, LEAST_BYTES))
+        if resident() - self._first_bytes > most_bytes:
             return "memory"
         now = time.perf_counter()
         cpu = time.process_time()
         if now < self._deadline:
             return ""
-        then, cpu_then = self._late_since = self._late_since or (now, cpu)
-        used_s = max(cpu - cpu_then, (now - then) * LEAST_CPU_SHARE)
-        return "time" if used_s > GRACE_S * self._scale else ""
+        late_since = self._late_since or (now, cpu)
+        self._late_since = late_since
+        wall_then, cpu_then = late_since
+        overtime_s = max(cpu - cpu_then, (now - wall_then) * LEAST_CPU_SHARE)
+        return "time" if overtime_s > GRACE_S * self._scale else ""
 
 
 _STARTING: set[object] = set()

@@ -74,9 +74,10 @@ _OF_ONE_CAUSE = (_ANSWERS, _TOO_MUCH)
 
 
 def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Likeness:
-    """Compares the causes and the symptoms. An empty cause matches any other.
+    """How close a new violation is to a known one, by their causes and their symptoms.
 
-    Two exit messages, two assertions, or two rules of an application are different defects.
+    An empty cause matches any other. Two exit messages, two assertions, or two rules of an
+    application are different defects.
     """
     if in_one_run and reads_own_copy(known) and reads_own_copy(new):
         known = replace(known, cause="")
@@ -89,14 +90,18 @@ def likeness(known: Sighting, new: Sighting, *, in_one_run: bool = False) -> Lik
     family = family_of(new.kind)
     if origin == family:
         return Likeness.OTHER if _differ(known.detail, new.detail) else Likeness.SAME_FAMILY
-    following = {*_CONSEQUENCES.get(origin, ())}
+    consequences = {*_CONSEQUENCES.get(origin, ())}
     if in_one_run:
-        following.update(_IN_ONE_RUN.get(origin, ()))
+        consequences.update(_IN_ONE_RUN.get(origin, ()))
     if known.cause in causes.LOSE_DATA:
-        following.update({Family.LOST}, _CONSEQUENCES[Family.LOST])
+        consequences.add(Family.LOST)
+        consequences.update(_CONSEQUENCES[Family.LOST])
     if known.cause and known.cause == new.cause:
-        following.update({Family.DIFFERENT}, *(some for some in _OF_ONE_CAUSE if origin in some))
-    return Likeness.FOLLOWS if family in following else Likeness.OTHER
+        consequences.add(Family.DIFFERENT)
+        for related in _OF_ONE_CAUSE:
+            if origin in related:
+                consequences.update(related)
+    return Likeness.FOLLOWS if family in consequences else Likeness.OTHER
 
 
 def is_repetition(known: str, new: str, least: Likeness = Likeness.SAME_FAMILY) -> bool:
@@ -120,18 +125,21 @@ def is_milder(known: Sighting, new: Sighting) -> bool:
 
 
 def implies(known: Sighting, new: Sighting) -> bool:
-    """Whether a violation of the same run adds nothing, so that it needs no acceptance."""
-    if new.cause not in ("", known.cause):
+    """Whether a new violation adds nothing to a known one of its run, and needs no acceptance."""
+    if new.cause and new.cause != known.cause:
         return False
-    if known.symptom == new.symptom or (new.detail and new.detail == known.detail):
+    has_same_detail = bool(new.detail) and new.detail == known.detail
+    if known.symptom == new.symptom or has_same_detail:
         return True
-    return bool(new.cause or family_of(known.kind) == Family.LOST) and is_milder(known, new)
+    has_same_cause = bool(new.cause)
+    follows_loss = family_of(known.kind) == Family.LOST
+    return (has_same_cause or follows_loss) and is_milder(known, new)
 
 
 def reads_own_copy(seen: Sighting) -> bool:
-    """Whether a node has answered without asking the others, by a guess that only names its role.
+    """Whether the guessed cause of a read is that a follower or an old leader used its own copy.
 
-    Chance decides which node that is. Only traces can show that two roles have two defects.
+    Chance decides which role that node has. Only traces can show that two roles have two defects.
     """
     is_of_role = seen.cause in (causes.LAGGING_FOLLOWER, causes.OLD_LEADER) and not seen.rule
     return is_of_role and family_of(seen.kind) == Family.READS
@@ -148,10 +156,16 @@ def has_other_detail(known: Sighting, new: Sighting) -> bool:
 
 
 def depth_of(kind: str) -> int:
-    """0 unless lost and extra data explain a kind. Each kind comes after those that explain it."""
+    """Orders kinds of violations so that each comes after the kinds that can explain it.
+
+    The depth is 0 for a kind that lost and extra data do not explain.
+    """
     family = family_of(kind)
-    steps = ({Family.DIRTY}, {Family.NO_SNAPSHOT}, {Family.WRITE_SKEW}, _ANSWERS)
-    return next((depth for depth, families in enumerate(steps, 1) if family in families), 0)
+    layers = ({Family.DIRTY}, {Family.NO_SNAPSHOT}, {Family.WRITE_SKEW}, _ANSWERS)
+    for depth, families in enumerate(layers, start=1):
+        if family in families:
+            return depth
+    return 0
 
 
 def _cause(seen: Sighting) -> str:

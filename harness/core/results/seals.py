@@ -48,7 +48,9 @@ def is_report(path: Path) -> bool:
         if not (seals := [*_SEAL.finditer(content)]):
             return any(re.match(pattern, content) for pattern in _WITHOUT_SEAL)
         last = seals[-1]
-        return last.end() == len(content) and last[1].decode() == _checksum(content[: last.start()])
+        ends_file = last.end() == len(content)
+        stored_checksum = last[1].decode()
+        return ends_file and stored_checksum == _checksum(content[: last.start()])
 
 
 def _checksum(content: bytes) -> str:

@@ -44,6 +44,15 @@ _SECRETS_IN_TEXT = (
 )
 """The first group of each pattern is the text before the secret."""
 
+_SECRET_IN_ARGUMENT = (
+    # The rest of a URL with a password. A URL that was taken for a path has only one slash.
+    r"(?is)(?:(?<=://)|(?<=:/)(?!/)).*(?::.*@|passw(?:or)?d=).*"
+    # All that follows password=
+    r"|(?:(?<=password=)|(?<=password =)).+"
+    # The password in user:password@tcp(host)
+    r"|(?<=:).+(?=@(?:tcp|unix)\()"
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Settings:
@@ -83,7 +92,9 @@ class Settings:
         """The settings of both. If both have a name, the value of ``other`` counts."""
         values = {**self.values, **other.values}
         error = self.error or other.error
-        return Settings(values, error, "" if values or error else other.advice or self.advice)
+        if values or error:
+            return Settings(values, error)
+        return Settings(advice=other.advice or self.advice)
 
 
 def has_settings(owner: object) -> bool:
@@ -96,8 +107,9 @@ def has_settings(owner: object) -> bool:
     if not (is_bound or (callable(found) and inspect.isroutine(found))):
         return False
     needs_self = isinstance(owner, type) and not is_bound
+    arguments = [None] if needs_self else []
     try:
-        inspect.signature(owner.settings).bind(*[None] * needs_self)  # type: ignore[attr-defined]
+        inspect.signature(owner.settings).bind(*arguments)  # type: ignore[attr-defined]
     except (TypeError, ValueError):
         return False
     return True
@@ -105,19 +117,16 @@ def has_settings(owner: object) -> bool:
 
 def without_secrets_of(arguments: Iterable[str], message: str) -> str:
     """Hides the passwords of URLs in a message that quotes the arguments of a command."""
-    # A URL that was taken for a path has only one slash.
     for argument in arguments:
-        if found := re.search(
-            r"(?is)(?:(?<=://)|(?<=:/)(?!/)).*(?::.*@|passw(?:or)?d=).*"
-            r"|(?:(?<=password=)|(?<=password =)).+|(?<=:).+(?=@(?:tcp|unix)\()",
-            argument,
-        ):
-            for quoted in (found[0], repr(found[0])[1:-1]):
-                message = message.replace(quoted, HIDDEN)
+        if found := re.search(_SECRET_IN_ARGUMENT, argument):
+            secret = found[0]
+            escaped = repr(secret)[1:-1]
+            message = message.replace(secret, HIDDEN).replace(escaped, HIDDEN)
     return message
 
 
 def _value(name: object, value: object, depth: int = 0) -> str:
+    """A setting as text. It is hidden if its name suggests a secret, also inside collections."""
     if value is None or isinstance(value, bool):
         return str(value).lower()
     if re.search(_SECRET_NAME, _text(name)):
@@ -126,9 +135,11 @@ def _value(name: object, value: object, depth: int = 0) -> str:
         return _text(value)
     if depth == _DEEPEST:
         return "…"
-    items: Iterable[str] = (_value("", it, depth + 1) for it in value)
+    items: Iterable[str] = (_value("", element, depth + 1) for element in value)
     if isinstance(value, Mapping):
-        items = (f"{_text(key)}={_value(key, it, depth + 1)}" for key, it in value.items())
+        items = (
+            f"{_text(key)}={_value(key, element, depth + 1)}" for key, element in value.items()
+        )
     elif isinstance(value, list | tuple) and len(value) == 2 and isinstance(value[0], str):
         # This may be a name and its value, as in a list of headers.
         items = [_text(value[0]), _value(value[0], value[1], depth + 1)]

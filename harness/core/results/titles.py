@@ -41,6 +41,7 @@ def harm_words(kind: str, check: str) -> str:
 
 
 def _harm(finding: Finding) -> str:
+    """The first part of a title, which says what the system did."""
     kind = kind_of(finding.symptom)
     if finding.harm is Harm.NEW_NODE:
         return str(Harm.NEW_NODE.value)
@@ -51,16 +52,20 @@ def _harm(finding: Finding) -> str:
     if harm != UNKNOWN_HARM:
         return harm
     # A check that lists no violations has only its own name and its reason.
-    is_bare = witness.is_beside and witness.sentence and not witness.check
-    return witness.sentence.removesuffix(".") if is_bare else str(kind)
+    has_only_reason = witness.is_beside and witness.sentence and not witness.check
+    return witness.sentence.removesuffix(".") if has_only_reason else str(kind)
 
 
 def _fact(finding: Finding) -> str:
-    """The tested cause, or a server's message or an application's rule, or else a vague kind."""
+    """The fact that a title has in brackets. Empty if there is none.
+
+    The first choice is the tested cause, then a server's message or an application's rule, and then
+    the kind of the violation, if its harm says little.
+    """
     if finding.is_tested and finding.cause_id:
         return TITLES.get(finding.cause_id, finding.cause_id)
-    own = (seen for seen in finding.sightings if seen.kind == finding.symptom)
-    if detail := next((seen.detail for seen in own), ""):
+    of_symptom = (seen for seen in finding.sightings if seen.kind == finding.symptom)
+    if detail := next((seen.detail for seen in of_symptom), ""):
         return finding.witness.message or detail
     return str(kind_of(finding.symptom)) if _is_vague(finding.symptom) else ""
 
@@ -70,5 +75,6 @@ def _is_vague(symptom: str) -> bool:
     kind = kind_of(symptom)
     if kind.severity is not Severity.OTHER or Harm.of(symptom) is Harm.NO_SERVICE:
         return False
-    others = (other for other in KINDS.values() if other is not kind)
-    return kind.headline != UNKNOWN_HARM and any(one.headline == kind.headline for one in others)
+    if kind.headline == UNKNOWN_HARM:
+        return False
+    return any(other is not kind and other.headline == kind.headline for other in KINDS.values())
