@@ -49,8 +49,9 @@ class Alarm:
             raise self._error from None
 
     def _ring(self, number: int, frame: FrameType | None) -> None:
+        """Calls the original handler. If it raises, keeps the exception and cancels the task."""
         assert self._handler is not None
-        if self._error is not None:
+        if self._error is not None:  # The alarm rings again, as it does if the loop is blocked.
             raise self._error
         try:
             self._handler(number, frame)

@@ -14,9 +14,11 @@ def chance_of_none(failed: int, tried: int, passed: int) -> float:
 
 
 def passes_needed(failed: int, tried: int, chance: float, most: int) -> int | None:
-    """The least number of passes in a row that is at most this likely without a fix.
+    """How many runs must pass in a row until :func:`chance_of_none` is at most ``chance``.
 
     None if more than ``most`` are needed.
     """
-    counts = range(1, most + 1)
-    return next((count for count in counts if chance_of_none(failed, tried, count) <= chance), None)
+    for passed in range(1, most + 1):
+        if chance_of_none(failed, tried, passed) <= chance:
+            return passed
+    return None

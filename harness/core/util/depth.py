@@ -22,8 +22,8 @@ def is_too_deep(data: object) -> bool:
             return False
         level = [
             item
-            for it in level
-            for item in (it.values() if it.__class__ is dict else it)
+            for container in level
+            for item in (container.values() if container.__class__ is dict else container)
             if item.__class__ in _NESTING
         ]
     return bool(level)

@@ -49,14 +49,14 @@ def replace_file(path: Path, content: bytes, *, private: bool = False) -> None:
 
     A private file stays private.
     """
-    half = path.with_name(f".{path.name}.{os.getpid()}")
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")
     try:
-        half.touch(PRIVATE if private or is_private(path) else 0o666)
-        half.write_bytes(content)
-        half.replace(path)
+        temporary.touch(PRIVATE if private or is_private(path) else 0o666)
+        temporary.write_bytes(content)
+        temporary.replace(path)
     except BaseException as error:
         with suppress(OSError):
-            half.unlink()
+            temporary.unlink()
         if isinstance(error, OSError):
             error.filename = str(path)
         raise

@@ -58,6 +58,7 @@ class Interruptible:
     async def _listening(
         self, work: Callable[[], Awaitable[object]], signals: list[signal.Signals]
     ) -> None:
+        """Awaits ``work``. The alarm, the event ``stop`` and these signals cancel it."""
         task = asyncio.current_task()
         assert task is not None
 
@@ -83,14 +84,17 @@ class Interruptible:
         await work()
 
     def _note_at_once(self, number: signal.Signals, before: object) -> None:
-        """An event loop drops the signals that arrive between its last poll and its end."""
-        of_loop = signal.getsignal(number)
+        """Wraps the loop's handler of a signal, so that ``interrupted`` is set without the loop.
+
+        An event loop drops the signals that arrive between its last poll and its end.
+        """
+        loop_handler = signal.getsignal(number)
 
         def note(received: int, frame: FrameType | None) -> None:
             self.interrupted = True
             if isinstance(before, CtrlC):
                 before.note()
-            if callable(of_loop):
-                of_loop(received, frame)
+            if callable(loop_handler):
+                loop_handler(received, frame)
 
         signal.signal(number, note)

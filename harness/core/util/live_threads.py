@@ -36,7 +36,8 @@ class Frame(NamedTuple):
 
     def __str__(self) -> str:
         # Many drivers have a client.py, so a file in a package comes with its folders.
-        parts = Path(self.file).parts[-1 - self.module.count(".") :]
+        depth = 1 + self.module.count(".")
+        parts = Path(self.file).parts[-depth:]
         return f"{self.function} ({'/'.join(parts)}:{self.line})"
 
 
@@ -96,10 +97,11 @@ def awake_s(thread: threading.Thread) -> float:
 def waits_for_input(thread: threading.Thread) -> bool:
     """Whether Linux shows that a thread waits, and neither for a lock nor for a timer."""
     try:
-        place = Path(f"/proc/self/task/{thread.native_id}/wchan").read_text()
+        kernel_function = Path(f"/proc/self/task/{thread.native_id}/wchan").read_text()
     except OSError:
         return False
-    return place != "0" and "futex" not in place and "nanosleep" not in place
+    is_waiting = kernel_function != "0"
+    return is_waiting and "futex" not in kernel_function and "nanosleep" not in kernel_function
 
 
 def interrupt(thread: threading.Thread, *, for_good: bool = False) -> None:
@@ -117,7 +119,7 @@ def interrupt(thread: threading.Thread, *, for_good: bool = False) -> None:
 
 @cache
 def _silence_finalizers() -> None:
-    """Python would print an interruption that hits a driver's ``__del__``, with its traceback."""
+    """Keeps Python from printing an interruption that hits a driver's ``__del__``."""
     report = sys.unraisablehook
 
     def unless_interrupted(ignored: sys.UnraisableHookArgs) -> None:

@@ -18,9 +18,10 @@ def resident() -> int:
     try:
         statm = os.open(_STATM, os.O_RDONLY)
         try:
-            return int(os.read(statm, 64).split()[1]) * _PAGE
+            resident_pages = os.read(statm, 64).split()[1]
+            return int(resident_pages) * _PAGE
         finally:
             os.close(statm)
     except OSError:
-        unit = 1 if sys.platform == "darwin" else 1024
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit
+        bytes_per_unit = 1 if sys.platform == "darwin" else 1024
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * bytes_per_unit

@@ -47,9 +47,11 @@ class Claims(Generic[T]):
 
     def release(self, fault: str, things: Iterable[T] | None = None) -> None:
         """Records that the fault no longer needs ``things``. None means everything."""
-        left = self.by_fault.pop(fault, frozenset()) - frozenset(things or ())
-        if left and things is not None:
-            self.by_fault[fault] = left
+        claimed = self.by_fault.pop(fault, frozenset())
+        if things is None:
+            return
+        if remaining := claimed - frozenset(things):
+            self.by_fault[fault] = remaining
 
     def of_others(self, fault: str) -> frozenset[T]:
         """The things that all other faults need."""

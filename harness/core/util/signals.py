@@ -56,10 +56,12 @@ def noting_ctrl_c(note: Callable[[], None] = lambda: None) -> Iterator[None]:
 @contextmanager
 def uninterrupted() -> Iterator[None]:
     """In the block, a Ctrl-C raises nothing. Enclosing blocks of :func:`noting_ctrl_c` note it."""
-    before = {number: it for number, it in _handlers().items() if isinstance(it, CtrlC)}
+    before = {
+        number: handler for number, handler in _handlers().items() if isinstance(handler, CtrlC)
+    }
     try:
         for number in before:
-            signal.signal(number, lambda got, _: before[signal.Signals(got)].note())
+            signal.signal(number, lambda received, _: before[signal.Signals(received)].note())
         yield
     finally:
         for number, handler in before.items():
@@ -69,22 +71,23 @@ def uninterrupted() -> Iterator[None]:
 @contextmanager
 def upon_ctrl_c(work: Callable[[], None]) -> Iterator[None]:
     """At the first Ctrl-C, does ``work`` in another thread. The end of the block waits for it."""
-    answers: SimpleQueue[bool] = SimpleQueue()  # Unlike an Event, it is safe in a signal handler.
+    # Unlike an Event, this queue is safe in a signal handler.
+    was_interrupted: SimpleQueue[bool] = SimpleQueue()
 
     def wait_and_work() -> None:
         # The main thread handles signals: it must be able to end its waits, or to delay them.
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-        if answers.get():
+        if was_interrupted.get():
             work()
 
     thread = threading.Thread(target=wait_and_work, daemon=True)
-    with noting_ctrl_c(partial(answers.put, True)):
+    with noting_ctrl_c(partial(was_interrupted.put, True)):
         thread.start()
         try:
             yield
         finally:
             with uninterrupted():
-                answers.put(False)
+                was_interrupted.put(False)
                 thread.join()
 
 
@@ -95,7 +98,7 @@ def raise_lost_ctrl_c() -> None:
 
 
 def _handlers() -> dict[signal.Signals, Callable[[int, FrameType | None], object] | int | None]:
-    """Python handles signals only in the main thread."""
+    """The handlers of SIGINT and SIGTERM. Empty except in the main thread, which handles them."""
     if threading.current_thread() is not threading.main_thread():
         return {}
     return {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}

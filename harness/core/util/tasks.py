@@ -33,7 +33,7 @@ async def shielded(work: Coroutine[Any, Any, T]) -> T:
         except asyncio.CancelledError as cancelled:
             interruption = cancelled
     if interruption is not None:
-        task.exception()
+        task.exception()  # Otherwise asyncio logs that the exception was never retrieved.
         raise interruption
     return task.result()
 
@@ -62,7 +62,7 @@ def start_unless_ending(
         return group.create_task(work)
     except RuntimeError:
         work.close()
-        return asyncio.create_task(asyncio.sleep(0))
+        return asyncio.create_task(asyncio.sleep(0))  # The caller expects a task.
 
 
 async def together(*work: Coroutine[Any, Any, T]) -> list[T]:

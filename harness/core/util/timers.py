@@ -32,6 +32,7 @@ class Timer:
         self._due = inf
 
     def _sleep(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Replaces the scheduled call of :meth:`_wake` by one at the due time."""
         if self._handle is not None:
             self._handle.cancel()
         self._loop = loop
@@ -39,6 +40,7 @@ class Timer:
         self._handle = loop.call_at(self._due, self._wake, loop)
 
     def _wake(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Expires if the timer is due. Sleeps again if it was set to a later time meanwhile."""
         now = self._wakes
         self._wakes = inf
         self._handle = None
@@ -77,11 +79,14 @@ class TimeLimit:
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        """Turns a cancellation into a TimeoutError, if only the limit has caused it."""
         self._timer.clear()
         task = self._task
         self._task = None
-        is_only_cause = self._expired and task and task.uncancel() <= self._cancellations
-        if is_only_cause and isinstance(error, asyncio.CancelledError):
+        if not self._expired or task is None:
+            return
+        other_cancellations = task.uncancel() - self._cancellations
+        if other_cancellations <= 0 and isinstance(error, asyncio.CancelledError):
             raise TimeoutError from error
 
     def _expire(self) -> None:
