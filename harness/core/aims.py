@@ -40,14 +40,17 @@ def takes_turns(spec: RunSpec) -> bool:
 
 
 def by_priority(spec: RunSpec) -> list[Service]:
-    """The services that clients call, then those that hold data, and then the others."""
+    """Sorts the services: first those that clients call, then those that hold data.
+
+    Among equal ones, a service with several nodes comes first.
+    """
     holders = data_services(spec.services)
     return sorted(
         spec.services,
         key=lambda service: (
             not service.serves_clients,
             service not in holders,
-            not service.nodes[1:],
+            len(service.nodes) <= 1,
         ),
     )
 
@@ -99,17 +102,20 @@ def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec, *, of_clients: bool = Fa
     """
     traits = NemesisTraits.of(nemesis)
     sides = _named_sides(aim, nemesis, spec)
-    if of_clients and sides[1:]:
+    if of_clients and len(sides) > 1:
         raise UsageError(f"@{aim}: The clients are one side of the link. Name only the other side.")
-    if traits.sees_all_services or not (sides or spec.services):
+    if traits.sees_all_services:
         return sides
     if not sides:
+        if not spec.services:
+            return ()
         sides = (_default_side(nemesis, spec),)
-    if of_clients:
+    if of_clients or len(sides) > 1 or not traits.link_variants:
         return sides
-    is_part = "+" in aim and len(sides[0]) < len(spec.node_names)
-    is_one_side = len(sides) == 1 and (len(sides[0]) == 1 or is_part)
-    return cutting_off(sides[0], spec) if is_one_side and traits.link_variants else sides
+    # A fault of links cuts off a single node, or a group such as n1+n2, from all other nodes.
+    side = sides[0]
+    is_joined_group = "+" in aim and len(side) < len(spec.node_names)
+    return cutting_off(side, spec) if len(side) == 1 or is_joined_group else sides
 
 
 def _default_side(nemesis: Nemesis, spec: RunSpec) -> tuple[str, ...]:
@@ -122,29 +128,31 @@ def _default_side(nemesis: Nemesis, spec: RunSpec) -> tuple[str, ...]:
 
 def _named_sides(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:
     """The nodes of each side that an aim names. Raises UsageError if it is not well formed."""
-    known = {
+    nodes_by_name = {
         service.name: service.nodes for service in spec.services if not means_node(service, aim)
     }
-    known |= {node: (node,) for node in spec.node_names if node not in known}
+    nodes_by_name |= {node: (node,) for node in spec.node_names if node not in nodes_by_name}
     for name in names_in(aim):
-        if name not in known:
+        if name not in nodes_by_name:
             if (port := name.partition(":")[2]).isdigit():
                 raise UsageError(f"@{aim}: A port is a value, as in partition:port={port}.")
             if name and name == NemesisTraits.of(nemesis).client_variant:
                 example = f"{nemesis.name}:{name}@{spec.node_names[0]}"
                 raise UsageError(f"@{aim}: The clients are a variant, as in {example}.")
-            raise unknown("service or node", name, known)
+            raise unknown("service or node", name, nodes_by_name)
     written_sides = aim.split("/") if aim else []
     sides = tuple(
-        tuple(node for name in side.split("+") for node in known[name]) for side in written_sides
+        tuple(node for name in side.split("+") for node in nodes_by_name[name])
+        for side in written_sides
     )
     for name, node in permutations(dict.fromkeys(names_in(aim)), 2):
-        if node in known[name]:
+        if node in nodes_by_name[name]:
             raise UsageError(
                 f"@{aim} names {node} twice, because {name} is the service of "
-                f"{', '.join(known[name])}. Name single nodes."
+                f"{', '.join(nodes_by_name[name])}. Name single nodes."
             )
-    if len(sides) > 2 or len({*chain(*sides)}) < sum(map(len, sides)):
+    repeats_node = len({*chain(*sides)}) < sum(map(len, sides))
+    if len(sides) > 2 or repeats_node:
         raise UsageError(f"@{aim} is no link. Name two different services or nodes.")
     return sides
 

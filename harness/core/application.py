@@ -92,7 +92,7 @@ class Mark:
             if not inspect.isfunction(method):
                 raise UsageError("Mark an ordinary method, and pass options by name: day=range(7).")
             drawn = dict(arguments)
-            # Anything else gives the values of a parameter with this name.
+            # A ``retry`` that is no Boolean gives the values of a parameter with this name.
             retry = isinstance(drawn.get("retry"), bool) and drawn.pop("retry")
             setattr(method, _MARK, _Declaration(self.changes, drawn, invariants, retry))
             return method
@@ -169,12 +169,12 @@ class Application:
         self.kind = kind
         self.name = kind.__name__
         self.model: type | None = getattr(kind, "model", None)
-        self.methods = {it.f: it for it in _methods(kind)}
+        self.methods = {method.f: method for method in _methods(kind)}
         self.set_up = self.methods.get(f"{self.name}.{SET_UP}")
-        drawn = [it for it in self.methods.values() if it is not self.set_up]
-        self.operations = [it for it in drawn if it.changes]
-        self.queries = [it for it in drawn if not (it.changes or it.is_rule)]
-        self.rules = [method for method in drawn if method.is_rule]
+        marked = [method for method in self.methods.values() if method is not self.set_up]
+        self.operations = [method for method in marked if method.changes]
+        self.queries = [method for method in marked if not (method.changes or method.is_rule)]
+        self.rules = [method for method in marked if method.is_rule]
         applies = {
             INVARIANTS: any(method.invariants for method in self.methods.values()),
             MODEL: self.model is not None,
@@ -185,6 +185,7 @@ class Application:
             raise UsageError(problem)
 
     def _problems(self) -> Iterator[str]:
+        """Yields a message for each mistake in the declarations."""
         if not self.operations:
             yield f"{self.name} changes nothing. Mark a method with @harness.operation."
         if not self.checks:
@@ -192,30 +193,40 @@ class Application:
                 f"{self.name} has nothing to check. Add @harness.query(invariant=FUNCTION) to a "
                 "method that reads, a rule with @harness.eventually, or model = CLASS."
             )
-        for it in self.methods.values():
-            it.call("", Random(0))
-            if it.is_rule:
-                if not _takes(getattr(self.kind, it.name), 3, ()):
-                    yield f"The rule {it.f} must take (self, key, calls)."
-            elif not _takes(getattr(self.kind, it.name), 2, it.arguments):
+        for method in self.methods.values():
+            method.call("", Random(0))  # Raises UsageError if an argument cannot be drawn.
+            if method.is_rule:
+                if not _takes(getattr(self.kind, method.name), positional=3, named=()):
+                    yield f"The rule {method.f} must take (self, key, calls)."
+            elif not _takes(getattr(self.kind, method.name), positional=2, named=method.arguments):
+                parameters = ", ".join(["self", "key", *method.arguments])
                 yield (
-                    f"{it.f} must take ({', '.join(['self', 'key', *it.arguments])}). Give the "
+                    f"{method.f} must take ({parameters}). Give the "
                     "values of each further parameter, as in @harness.operation(day=range(7))."
                 )
-            if not all(_takes(one, 1, wanted(one, it.arguments)) for one in it.invariants):
-                yield f"An invariant of {it.f} must be a function that takes the method's result."
+            if not all(
+                _takes(invariant, positional=1, named=wanted(invariant, method.arguments))
+                for invariant in method.invariants
+            ):
+                yield (
+                    f"An invariant of {method.f} must be a function that takes the method's result."
+                )
         if self.model is not None:
             yield from self._problems_of_model(self.model)
 
     def _problems_of_model(self, model: type) -> Iterator[str]:
-        if not (inspect.isclass(model) and _takes(model, 0, ())):
+        """Yields a message for each mistake in the model. It may lack a query with invariants."""
+        if not (inspect.isclass(model) and _takes(model, positional=0, named=())):
             yield f"{self.name}.model must be a class that needs no arguments."
-        for it in (*self.operations, *self.queries):
-            is_needed = it.changes or not it.invariants or hasattr(model, it.name)
-            if is_needed and not _takes(getattr(model, it.name, None), 1, it.arguments):
+        for method in (*self.operations, *self.queries):
+            is_optional = not method.changes and bool(method.invariants)
+            if is_optional and not hasattr(model, method.name):
+                continue
+            if not _takes(getattr(model, method.name, None), positional=1, named=method.arguments):
+                parameters = ", ".join(["self", *method.arguments])
                 yield (
-                    f"The model {model.__name__} needs the method {it.name}"
-                    f"({', '.join(['self', *it.arguments])}). It stands for one key, and gets none."
+                    f"The model {model.__name__} needs the method {method.name}"
+                    f"({parameters}). It stands for one key, and gets none."
                 )
 
     def renumbering(self, numbers: Iterator[int] = _probe_numbers) -> Callable[[Call], Call]:
@@ -230,20 +241,21 @@ class Application:
 
     def functions(self) -> tuple[Function, ...]:
         """What the harness must know about the calls."""
-        # Only a model notices a stale answer.
-        read_by = next((it.f for it in self.queries if self.model and not it.arguments), "")
+        plain_queries = [method.f for method in self.queries if not method.arguments]
+        # A query after a change is useful only with a model, which alone notices a stale answer.
+        read_by = plain_queries[0] if self.model and plain_queries else ""
         return tuple(
             Function(
-                it.f,
-                argument=bool(it.arguments) or it.is_rule,
+                method.f,
+                argument=bool(method.arguments) or method.is_rule,
                 result=True,
-                changes=it.changes,
-                read_by=read_by if it.changes else "",
-                method=it.name,
-                parameters=(*it.arguments,),
-                eventual=it.is_rule,
+                changes=method.changes,
+                read_by=read_by if method.changes else "",
+                method=method.name,
+                parameters=(*method.arguments,),
+                eventual=method.is_rule,
             )
-            for it in self.methods.values()
+            for method in self.methods.values()
         )
 
 
@@ -266,6 +278,7 @@ def _methods(kind: type) -> Iterator[Method]:
 
 
 def _takes(function: Any, positional: int, named: Collection[str]) -> bool:
+    """Whether a function accepts this number of positional arguments, and these keywords."""
     try:
         inspect.signature(function).bind(*[None] * positional, **dict.fromkeys(named))
     except (TypeError, ValueError):
@@ -276,7 +289,8 @@ def _takes(function: Any, positional: int, named: Collection[str]) -> bool:
 def wanted(invariant: Invariant, arguments: Collection[str]) -> list[str]:
     """The arguments of a call that an invariant takes after the result."""
     try:
-        return [it for it in [*inspect.signature(invariant).parameters][1:] if it in arguments]
+        after_result = [*inspect.signature(invariant).parameters][1:]
+        return [name for name in after_result if name in arguments]
     except (TypeError, ValueError):
         return []
 
@@ -284,7 +298,10 @@ def wanted(invariant: Invariant, arguments: Collection[str]) -> list[str]:
 def can_raise(rule: Invariant) -> bool:
     """Whether a function has an ``assert``. Without one, None means a forgotten ``return``."""
     code = getattr(inspect.unwrap(rule), "__code__", None)
-    return code is not None and dis.opmap["RAISE_VARARGS"] in code.co_code[::2]
+    if code is None:
+        return False
+    opcodes = code.co_code[::2]  # Each instruction has an opcode and one byte for its argument.
+    return dis.opmap["RAISE_VARARGS"] in opcodes
 
 
 def arguments_of(value: Value) -> dict[str, Any]:
@@ -321,7 +338,7 @@ def recorded(result: Any) -> Value:
 
 
 def _place(value: Value) -> tuple[int, object]:
-    """Sorts values of one type as Python does, and also works for mixed types."""
+    """A sort key that orders values of one type as Python does, and also allows mixed types."""
     match value:
         case int() | float():
             return 0, value
@@ -333,7 +350,7 @@ def _place(value: Value) -> tuple[int, object]:
 
 
 def raised(error: BaseException, function: object) -> str:
-    """An exception, with its last line in the file of the user's function."""
+    """Describes an exception in one line, with its innermost place in the file of ``function``."""
     file = getattr(getattr(function, "__code__", None), "co_filename", "")
     frames = traceback.walk_tb(error.__traceback__)
     lines = [line for frame, line in frames if frame.f_code.co_filename == file]

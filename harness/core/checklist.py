@@ -241,16 +241,19 @@ ROWS: Mapping[str, Row] = {
 
 def allowed_rows(means: Collection[str], nodes: int) -> list[str]:
     """The ids of the rows that a walk with these ways and questions can reach."""
+
+    def is_met(need: str) -> bool:
+        return any(alternative in means for alternative in need.split("|"))
+
     return [
         name
         for name, row in ROWS.items()
-        if nodes >= row.least_nodes
-        and all(any(one in means for one in need.split("|")) for need in row.needs)
+        if nodes >= row.least_nodes and all(is_met(need) for need in row.needs)
     ]
 
 
 def needed_rows(allowed: Sequence[str]) -> list[str]:
-    """Those without which a suite cannot pass. Kills count only if no power loss is possible."""
+    """The rows that a suite must reach to pass. Kills count only if no power loss is possible."""
     crash = ALL_LOSE_POWER if ALL_LOSE_POWER in allowed else ALL_KILLED
     return [name for name in allowed if name in (FAILOVER, crash, RETURN, SKEW)]
 

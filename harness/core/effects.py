@@ -160,6 +160,6 @@ class EffectLog:
     def end(self, kind: Effect, nodes: Iterable[str] = (), links: Iterable[Link] = ()) -> None:
         """Ends the effects that began with the same arguments."""
         wanted = kind, {*nodes}, {*links}
-        for place, it in enumerate(self.spans):
-            if it.end_ns is None and (it.kind, {*it.nodes}, {*it.links}) == wanted:
-                self.spans[place] = replace(it, end_ns=self.now())
+        for index, span in enumerate(self.spans):
+            if span.end_ns is None and (span.kind, {*span.nodes}, {*span.links}) == wanted:
+                self.spans[index] = replace(span, end_ns=self.now())

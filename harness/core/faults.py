@@ -163,8 +163,8 @@ class FaultRecord:
     def lasting(self, *kinds: Effect) -> list[EffectSpan]:
         """The effects of these kinds that lasted until the harness began to undo the fault."""
         last_ns = self.full_until_ns or FOREVER
-        begun = (it for it in self.spans(*kinds) if it.start_ns <= last_ns)
-        return [it for it in begun if it.end_ns is None or it.end_ns >= last_ns]
+        begun = (span for span in self.spans(*kinds) if span.start_ns <= last_ns)
+        return [span for span in begun if span.end_ns is None or span.end_ns >= last_ns]
 
     @property
     def full_until_ns(self) -> int | None:
@@ -177,20 +177,34 @@ class FaultRecord:
         return frozenset().union(*(it.nodes for it in self.lasting(Effect.DOWN, Effect.PAUSED)))
 
     def timed(self, spans: Iterable[EffectSpan]) -> tuple[EffectSpan, ...]:
-        """Gives effects this fault's times where they have none, and adds those of its proof."""
-        found = list(spans)
+        """Fills in the missing times of effects from this fault's times.
+
+        Also adds the periods that its proof lists in :data:`BARE_MAJORITY`.
+        """
+        given = list(spans)
         began_ns = self.asked_ns if self.began_ns is None else self.began_ns
-        first_ns = min([began_ns, *(it.start_ns for it in found if it.start_ns)])
-        ends = dict.fromkeys(UNTIL_UNDONE, self.ended_ns if self.healed.holds else None)
-        ends |= dict.fromkeys(DATA_LOSS)
-        for place, it in enumerate(found):
-            start_ns = it.start_ns or (first_ns if it.kind in UNTIL_UNDONE else began_ns)
-            end_ns = it.end_ns or ends.get(it.kind, self.full_until_ns)
-            found[place] = replace(it, start_ns=start_ns, end_ns=end_ns and max(start_ns, end_ns))
+        first_ns = min([began_ns, *(span.start_ns for span in given if span.start_ns)])
+        completed = []
+        for span in given:
+            start_ns = span.start_ns or (first_ns if span.kind in UNTIL_UNDONE else began_ns)
+            end_ns = span.end_ns or self._usual_end_ns(span.kind)
+            if end_ns:
+                end_ns = max(start_ns, end_ns)
+            completed.append(replace(span, start_ns=start_ns, end_ns=end_ns))
         periods: Any = self.took_effect.figures.get(BARE_MAJORITY, ())
         for start, end, away in periods:
-            found.append(EffectSpan(Effect.CONFINED, away, (), began_ns + start, began_ns + end))
-        return tuple(found)
+            completed.append(
+                EffectSpan(Effect.CONFINED, away, start_ns=began_ns + start, end_ns=began_ns + end)
+            )
+        return tuple(completed)
+
+    def _usual_end_ns(self, kind: Effect) -> int | None:
+        """When an effect ends that has no end of its own. None if it continues."""
+        if kind in DATA_LOSS:
+            return None
+        if kind in UNTIL_UNDONE:
+            return self.ended_ns if self.healed.holds else None
+        return self.full_until_ns
 
     @property
     def only_killed(self) -> bool:
@@ -259,23 +273,27 @@ class FaultRecord:
 def unless_contradicted(
     proof: Proof, operations: Sequence[Operation], since_ns: int, cluster: Cluster
 ) -> Proof:
-    """The proof of a fault, unless its :data:`SILENT` nodes served calls after ``since_ns``."""
+    """The proof of a fault, unless its :data:`SILENT` nodes served calls after ``since_ns``.
+
+    Then the result is a failed proof that names the likely mistake in the set-up or the client.
+    """
     figures = dict(proof.figures)
     silent = {*_names(figures.pop(SILENT, None))}
     proof = Proof(proof.holds, proof.words, figures)
     if not silent:
         return proof
-    served = [it for it in operations if it.start > since_ns and is_answer(it.outcome, it.error)]
-    served = [it for it in served if not it.call.function.local]
+    later = (op for op in operations if op.start > since_ns)
+    answered = (op for op in later if is_answer(op.outcome, op.error))
+    served = [op for op in answered if not op.call.function.local]
     are_all_silent = silent.issuperset(cluster.nodes)
     if not are_all_silent:
-        served = [it for it in served if it.node in silent]
+        served = [op for op in served if op.node in silent]
         # A driver that finds other nodes may use a shared connection to them unnoticed.
-        if served and any((it.node or "").endswith(OR_PEER) for it in operations):
+        if served and any((op.node or "").endswith(OR_PEER) for op in operations):
             return proof
     if not served:
         return proof
-    methods = tuple(sorted({call.call.f for call in served}))
+    methods = tuple(sorted({op.call.f for op in served}))
     words = (
         f"{' '.join(sorted(silent))} should have been silent, but the client's {listed(methods)} "
         f"answered {counted(len(served), 'new call')}. "
@@ -299,16 +317,17 @@ def _may_be_real(answers: Sequence[Operation], operations: Sequence[Operation]) 
     A client that hides an error has no data to return, and its write has no effect.
     """
     writes = {(done.call.key, written(done)) for done in answers if done.outcome is Outcome.OK}
-    shown = (
+    read_values = (
         (read.call.key, value)
         for read in operations
         if read.result
         for value in (read.result if isinstance(read.result, tuple) else (read.result,))
     )
-    return any(map(_has_data, answers)) or not writes.isdisjoint(shown)
+    return any(map(_has_data, answers)) or not writes.isdisjoint(read_values)
 
 
 def _has_data(answer: Operation) -> bool:
+    """Whether an answer contains a value that is neither empty nor zero."""
     if answer.call.f == TXN:
         return any(found for f, _, found in as_steps(answer.result) if f in READING)
     return any(answer.result) if isinstance(answer.result, tuple) else bool(answer.result)

@@ -111,9 +111,9 @@ def register(kinds: Iterable[ViolationKind]) -> None:
     Raises:
         ValueError: another kind has this id.
     """
-    for it in kinds:
-        if KINDS.setdefault(it.id, it) != it:
-            raise ValueError(f"Two different findings have the id {it.id!r}. Rename one of them.")
+    for kind in kinds:
+        if KINDS.setdefault(kind.id, kind) != kind:
+            raise ValueError(f"Two different findings have the id {kind.id!r}. Rename one of them.")
 
 
 def kind_of(id: str) -> ViolationKind:

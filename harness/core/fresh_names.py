@@ -33,12 +33,15 @@ class FreshNames:
         """Random names. ``seed`` decides them, if given."""
         rng = Random(seed)
         mark = f"{rng.randrange(10**8, 10**9)}000"
-        return cls(mark, STRIDE * (1 + rng.randrange(EXACT // STRIDE - 1)))
+        strides = 1 + rng.randrange(EXACT // STRIDE - 1)  # The offset stays below EXACT.
+        return cls(mark, offset=STRIDE * strides)
 
     @classmethod
     def between(cls, plain: str, sent: str) -> FreshNames:
-        """The names that have changed a key in this way."""
-        return cls(sent[len(plain.rstrip(digits)) :][: len(sent) - len(plain)])
+        """Recovers the mark by comparing a key in the history with the one that the system got."""
+        mark_start = len(plain.rstrip(digits))
+        mark_length = len(sent) - len(plain)
+        return cls(sent[mark_start:][:mark_length])
 
     def sent(self, call: Call) -> Call:
         """A call as the system gets it."""

@@ -62,18 +62,22 @@ def mode_asked_by(*faults: str) -> Mode:
 
 
 def mode_of(spec: RunSpec) -> Mode:
-    """The mode of a run with these options. Where no search is possible, servers crash under load.
+    """The mode of a run with these options. :data:`SCHEDULE` replaces an impossible search.
 
-    Two nodes have no majority without each other, and services have no common roles.
-    A search has no load, during which delays could last.
+    A search needs one node or at least three, because two have no majority without each other.
+    It cannot test a cluster of services, because they have no common roles. It allows no lasting
+    delays, because it has no load during which they could last.
     """
     asked = mode_asked_by(*spec.nemeses)
     if not asked.restores_disks:
         return asked
+    if spec.runtime in ("sim", VM) or spec.lasting:
+        return SCHEDULE
     nodes = len(spec.node_names)
-    is_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
-    fits = is_cluster or (nodes == 1 and asked is CRASH_STATES)
-    return asked if fits and spec.runtime not in ("sim", VM) and not spec.lasting else SCHEDULE
+    if nodes == 1:
+        return asked if asked is CRASH_STATES else SCHEDULE
+    is_own_cluster = nodes >= 3 and not (spec.services or spec.is_remote or spec.containers)
+    return asked if is_own_cluster else SCHEDULE
 
 
 def simulated_fix(plan: Plan) -> str:

@@ -54,22 +54,24 @@ def parse_values(name: FaultName, nemesis: object) -> tuple[str | None, dict[str
             )
         variant = variant or value.implies or None
     for key, value in known.items():
-        fits = not (variant and value.variants) or variant in value.variants
+        fits = not variant or not value.variants or variant in value.variants
         if value.parameter in parameters and not fits:
             similar = (other for other in value.variants if other.endswith(f"-{variant}"))
-            other = next(similar, value.implies or value.variants[0])
+            suggested = next(similar, value.implies or value.variants[0])
             raise UsageError(
                 f"{shown}: {family}:{variant} does not take {key}. Use a variant that does, as in "
-                f"{family}:{other}:{key}={value.example}."
+                f"{family}:{suggested}:{key}={value.example}."
             )
     return variant, parameters
 
 
 def shown_values(parameters: Mapping[str, Value], nemesis: object) -> tuple[str, ...]:
     """The values that give a fault these parameters, except its duration."""
-    texts = (
-        (key, value, value.unit.show(parameters[value.parameter]))
-        for key, value in NemesisTraits.of(nemesis).takes.items()
-        if parameters.get(value.parameter)
-    )
-    return tuple(f"{key}={text}" for key, value, text in texts if value.unit.parse(text))
+    shown = []
+    for key, value in NemesisTraits.of(nemesis).takes.items():
+        if not parameters.get(value.parameter):
+            continue
+        text = value.unit.show(parameters[value.parameter])
+        if value.unit.parse(text):  # Otherwise a user could not give this value.
+            shown.append(f"{key}={text}")
+    return tuple(shown)

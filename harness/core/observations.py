@@ -25,19 +25,23 @@ class Succession:
     _last: int = 0
 
     def terms(self, named: Mapping[str, str | None], nodes: int) -> dict[str, int]:
-        """The number of each node that names itself, given the leader that each node names.
+        """Returns a number, which stands for a term, for each node that names itself as leader.
 
+        ``named`` has the leader that each node names, and ``nodes`` is the size of the cluster.
         A node that does not answer keeps its number, because it may return as an old leader. It
         gets a new one when a majority follows it again.
         """
         followers = Counter(named.values())
-        for node in sorted(named, key=lambda it: followers[it]):
-            is_back = 2 * followers[node] > nodes and self._numbers.get(node) != self._last
+        # Of several new leaders, the one with the most followers gets the highest number.
+        for node in sorted(named, key=lambda candidate: followers[candidate]):
+            has_majority = 2 * followers[node] > nodes
+            is_back = has_majority and self._numbers.get(node) != self._last
             if named[node] != node:
                 self._numbers.pop(node, None)
             elif node not in self._numbers or is_back:
-                self._last = self._numbers[node] = self._last + 1
-        return {node: it for node, it in self._numbers.items() if node in named}
+                self._last += 1
+                self._numbers[node] = self._last
+        return {node: number for node, number in self._numbers.items() if node in named}
 
 
 class OwnCalls(Protocol):
@@ -155,5 +159,7 @@ class Observations:
 
 def is_acknowledged(it: Operation, nodes: Collection[str], since_ns: int) -> bool:
     """Whether this is a write that began after ``since_ns``, and that one of the nodes answered."""
-    there = (it.node or "").removesuffix(OR_PEER) in nodes and it.start >= since_ns
-    return there and it.call.function.changes and is_answer(it.outcome, it.error)
+    node = (it.node or "").removesuffix(OR_PEER)
+    if node not in nodes or it.start < since_ns:
+        return False
+    return it.call.function.changes and is_answer(it.outcome, it.error)

@@ -232,8 +232,11 @@ class Call:
     def as_method(self, *, named: bool = False) -> str:
         """The call of an application's own method as text: ``book(3)``, or ``book(day=3)``."""
         given = self.value if isinstance(self.value, Record) else Record(())
-        words = (f"{it}=" * named + show(given.get(it)) for it in self.function.parameters)
-        return f"{self.function.method}({', '.join(words)})"
+        arguments = []
+        for name in self.function.parameters:
+            value = show(given.get(name))
+            arguments.append(f"{name}={value}" if named else value)
+        return f"{self.function.method}({', '.join(arguments)})"
 
 
 OR_PEER = " or a peer"
@@ -332,22 +335,22 @@ class Operation:
         A transaction is the list of its steps: ``append 3 7; read 4 → [… 5 6]``.
         """
         call = self.call
+        is_ok = self.outcome is Outcome.OK
         if call.f == "txn" and call.value and isinstance(call.value, tuple):
-            answers = self.result if self.outcome is Outcome.OK else None
-            steps = answers if answers and isinstance(answers, tuple) else call.value
-            return "; ".join(step_words(it, answered=steps is answers) for it in steps)
-        if call.function.eventual and self.outcome is Outcome.OK:
+            if is_ok and self.result and isinstance(self.result, tuple):
+                return "; ".join(step_words(step) for step in self.result)
+            return "; ".join(step_words(step, answered=False) for step in call.value)
+        if call.function.eventual and is_ok:
             return f"{call.function.method} {'holds' if self.result is True else 'does not hold'}"
-        if call.function.method:
-            tells = self.outcome is Outcome.OK and (self.result is not None or call.function.reads)
-            return call.as_method() + (f" → {show(self.result)}" if tells else "")
         if call.f == "write" and call.value is None:
             return "delete"
-        given = () if call.value is None or call.f in ANSWERED else (call.value,)
-        parts = call.value if call.f == "cas" and isinstance(call.value, tuple) else given
-        asked = " ".join([call.f, *map(show, parts)])
-        is_answered = call.function.result and call.f != "txn" and self.outcome is Outcome.OK
-        return f"{asked} → {show(self.result)}" if is_answered else asked
+        if call.function.method:
+            request = call.as_method()
+            has_result = self.result is not None or call.function.reads
+        else:
+            request = " ".join([call.f, *map(show, _shown_arguments(call))])
+            has_result = call.function.result and call.f != "txn"
+        return f"{request} → {show(self.result)}" if is_ok and has_result else request
 
 
 LAST_ELEMENTS = 4
@@ -371,9 +374,17 @@ def step_words(step: Value, *, answered: bool = True) -> str:
             return show(step)
 
 
+def _shown_arguments(call: Call) -> tuple[Value, ...]:
+    """The values that follow the function's name in the text of an operation."""
+    if call.f == "cas" and isinstance(call.value, tuple):
+        return call.value
+    return () if call.value is None or call.f in ANSWERED else (call.value,)
+
+
 def _last_elements(value: Value) -> str:
     if isinstance(value, tuple) and len(value) > LAST_ELEMENTS:
-        return f"[… {show(value[1 - LAST_ELEMENTS :])[1:]}"
+        last = value[1 - LAST_ELEMENTS :]  # The ellipsis takes the place of one element.
+        return f"[… {show(last).removeprefix('[')}"
     return show(value)
 
 

@@ -79,7 +79,10 @@ class RepeatsActions(Protocol):
 
 
 def lacking(target: object, protocol: type) -> str | None:
-    """What to add so that a target has a protocol. None if it has it, or if nothing would help."""
+    """Advises how a target can get a protocol, by naming the actions that its operator lacks.
+
+    None if the target has the protocol, or if no action would help.
+    """
     operator = operator_of(target)
     needed = (NAME_LEADER,) if protocol is HasLeader else NEEDS.get(protocol)
     if operator is None or not needed or isinstance(target, protocol):
@@ -92,7 +95,10 @@ _asked: ContextVar[Collection[str] | None] = ContextVar("asked", default=None)
 
 @contextmanager
 def only_asking(nodes: Collection[str]) -> Iterator[None]:
-    """Lets ``statuses()`` leave out the other nodes. Plug-ins fix its arguments, and may not."""
+    """Within this block, ``statuses()`` may leave out all other nodes.
+
+    The nodes are no argument of ``statuses()``, because plug-ins implement its signature.
+    """
     token = _asked.set(nodes)
     try:
         yield
@@ -108,9 +114,9 @@ def asked_among(nodes: Iterable[str]) -> list[str]:
 
 def leader_of(statuses: Mapping[str, NodeStatus]) -> NodeStatus | None:
     """The leader of the highest term. Without terms, the leader that most nodes name."""
-    named = Counter(it.leader for it in statuses.values() if not it.term)
-    leaders = (it for it in statuses.values() if it.role == "leader")
-    return max(leaders, key=lambda it: (it.term, named[it.node]), default=None)
+    followers = Counter(status.leader for status in statuses.values() if not status.term)
+    leaders = (status for status in statuses.values() if status.role == "leader")
+    return max(leaders, key=lambda leader: (leader.term, followers[leader.node]), default=None)
 
 
 @runtime_checkable

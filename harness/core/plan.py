@@ -23,6 +23,10 @@ REFERENCE = "raft"
 VM = "vm"
 """The name of the runtime whose engine runs in an emulated machine."""
 
+_MOST_NAMED_NEMESES = 6
+_LONGEST_NEMESES = 200
+"""With more nemeses or more characters, the name of a run's folder has only their number."""
+
 
 @dataclass(frozen=True, slots=True)
 class Option:
@@ -514,7 +518,8 @@ class RunSpec:
     @property
     def is_embedded(self) -> bool:
         """Whether the system is a library that runs inside a node."""
-        return bool(self.embedded) or "{data}" in self.sql.partition(":///")[2].partition("?")[0]
+        sql_file = self.sql.partition(":///")[2].partition("?")[0]
+        return bool(self.embedded) or "{data}" in sql_file
 
     @property
     def node_names(self) -> tuple[str, ...]:
@@ -535,24 +540,25 @@ class RunSpec:
     def name(self) -> str:
         """The name of the run's folder, made of its workload and its faults."""
         nemeses = re.sub(r"[^\w.+@=-]", "-", "+".join(self.asked_nemeses)) or "none"
-        if len(self.asked_nemeses) > 6 or len(nemeses) > 200:
+        if len(self.asked_nemeses) > _MOST_NAMED_NEMESES or len(nemeses) > _LONGEST_NEMESES:
             nemeses = f"{len(self.nemeses)}-nemeses"
         return f"{self.workload_name}-{nemeses}"
 
     @property
     def workload_name(self) -> str:
         """The workload without the path of its file: ``hotel`` for ``tests/hotel.py``."""
-        file, _, kind = self.workload.partition(":")
+        file, _, class_name = self.workload.partition(":")
         if not file.endswith(".py"):
             return self.workload
-        return kind.rpartition(".")[2] or PurePath(file).stem
+        return class_name.rpartition(".")[2] or PurePath(file).stem
 
     def subject(self, system: str) -> str:
         """What a verdict is about, such as ``etcd`` or ``hotel on PostgreSQL at read committed``.
 
         An application comes first, because a violation of its rules may be its own bug.
         """
-        if self.workload_name in (self.workload, self.target):
+        is_from_file = self.workload_name != self.workload
+        if not is_from_file or self.workload_name == self.target:
             return system
         level = f" at {level_words(self.isolation)}" if self.isolation else ""
         return f"{self.workload_name} on {system}{level}"

@@ -64,7 +64,7 @@ class Points:
             self._events.update(dict.fromkeys(events_of(point), count))
 
     def rank(self, point: str, more_visits: int = 0) -> tuple[int, int]:
-        """The least visited points come first, and among them the rarest, by powers of two.
+        """A sort key: the least visited points first, then the rarest, by powers of two.
 
         A point is as rare as the rarer event beside it, because threads mix their frequent events
         in many rare orders. The activity does not count, because the usual work continues in it.
@@ -95,12 +95,13 @@ class Points:
         planned = planned or {}
         shuffled = rng.sample([*points], len(points))
         turns = {point: self.turn(point, planned.get(point, 0)) for point in shuffled}
-        first = nsmallest(count, shuffled, turns.__getitem__)
-        if not first:
+        leading = nsmallest(count, shuffled, key=turns.__getitem__)
+        if not leading:
             return []
-        turn = turns[first[0]]
-        equal = (point for point in first if turns[point][0] == turn[0])
-        better = (point for point in (*shuffled, *self.visits) if self.rank(point) < turn)
+        best_turn = turns[leading[0]]
+        fewest_tries, _ = best_turn
+        equal = (point for point in leading if turns[point][0] == fewest_tries)
+        better = (point for point in (*shuffled, *self.visits) if self.rank(point) < best_turn)
         return [*dict.fromkeys((*equal, *better))]
 
 
@@ -113,9 +114,12 @@ def events_of(point: str) -> tuple[str, ...]:
 def point_words(point: str) -> str:
     """The name of a crash point as the end of a sentence: ``between “write a” and “sync a”``."""
     event, *earlier = events_of(point)
-    words = f"between “{earlier[0]}” and “{event}”" if earlier else f"just before “{event}”"
     if event.startswith(MIDDLE):
         words = f"in the middle of “{event.removeprefix(MIDDLE)}”"
+    elif earlier:
+        words = f"between “{earlier[0]}” and “{event}”"
+    else:
+        words = f"just before “{event}”"
     activity = point.partition(DURING)[2]
     return words if activity in (LOAD, NEEDED) else f"{words}{DURING}{activity}"
 
@@ -130,9 +134,11 @@ def visits_of(
     for figures in (*aimed, *(result.figures for result in results)):
         if isinstance(points := figures.get(POINTS), Record):
             counts = {name: count for name, count in points.items if isinstance(count, int)}
-            visits.setdefault(str(figures.get(POINT_KIND, CRASH_POINT)), Counter()).update(counts)
-        if isinstance(alone := figures.get(LONE_STARTS), Record):
-            counts = {name: count for name, count in alone.items if isinstance(count, int)}
+            kind = str(figures.get(POINT_KIND, CRASH_POINT))
+            visits.setdefault(kind, Counter()).update(counts)
+        if isinstance(lone_starts := figures.get(LONE_STARTS), Record):
+            counts = {name: count for name, count in lone_starts.items if isinstance(count, int)}
+            # The visits to crash points include these, so they move to their own kind.
             visits[LONE_START] = Counter(counts)
             visits[CRASH_POINT].subtract(counts)
     return visits

@@ -80,10 +80,11 @@ class Adequacy:
 
         Only keys with acknowledged changes count.
         """
-        keys, unread = (self.figures.get(name, 0) for name in ("final_keys", "unread_keys"))
-        return (
-            f"{unread:,} of {counted(keys, 'key')} could not be read at the end" if unread else ""
-        )
+        unread = self.figures.get("unread_keys", 0)
+        if not unread:
+            return ""
+        keys = self.figures.get("final_keys", 0)
+        return f"{unread:,} of {counted(keys, 'key')} could not be read at the end"
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,24 +139,31 @@ class Ending:
     @property
     def own(self) -> Finding | None:
         """The finding of the violation in the headline."""
-        here = (one for one in self.findings if not one.witness.folder)
+        in_this_run = (finding for finding in self.findings if not finding.witness.folder)
         if self.focus:
-            return next((one for one in here if one.id == self.focus), None)
-        return next((one for one in here if one.witness.has_headline), None)
+            return next((finding for finding in in_this_run if finding.id == self.focus), None)
+        return next((finding for finding in in_this_run if finding.witness.has_headline), None)
 
     @property
     def beside(self) -> tuple[Finding, ...]:
         """The further findings that have their evidence in this run, and a page of their own."""
-        here = (one for one in self.findings if one.witness.is_beside and not one.witness.folder)
-        return tuple(one for one in here if one.witness.check and one.witness.sentence)
+        further = []
+        for finding in self.findings:
+            witness = finding.witness
+            is_in_this_run = not witness.folder
+            has_page = bool(witness.check and witness.sentence)
+            if witness.is_beside and is_in_this_run and has_page:
+                further.append(finding)
+        return tuple(further)
 
     @property
     def own_remarks(self) -> tuple[str, ...]:
         """The remarks about the violation in the headline, and those about the whole run."""
-        own = self.own.witness.remarks if self.own else ()
-        taken = {words for one in self.findings for words in one.witness.remarks}
-        remarks = *own, *(words for words in self.remarks if words not in taken)
-        has_failed = any(self.otherwise is one.exit_code for one in FAILED_TO_RUN)
+        of_headline = self.own.witness.remarks if self.own else ()
+        of_findings = {remark for finding in self.findings for remark in finding.witness.remarks}
+        of_run = (remark for remark in self.remarks if remark not in of_findings)
+        remarks = *of_headline, *of_run
+        has_failed = any(self.otherwise is outcome.exit_code for outcome in FAILED_TO_RUN)
         if has_failed and not self.is_accepted:  # An accepted run shows this as its obstacle.
             return *remarks, f"The run did not finish: {self.otherwise_sentence}"
         return remarks
@@ -190,9 +198,12 @@ class Ending:
         """The exit code of ``harness run``. Accepted findings and doubts do not count."""
         if not self.is_accepted:
             return self.exit_code
+        if self.otherwise is None:
+            return ExitCode.UNKNOWN
         if self.otherwise not in (ExitCode.VALID, ExitCode.INADEQUATE):
-            return self.otherwise or ExitCode.UNKNOWN
-        return decide(violations=(), doubts=self.open_doubts, gaps=self.otherwise).exit_code
+            return self.otherwise
+        has_gaps = self.otherwise == ExitCode.INADEQUATE
+        return decide(violations=(), doubts=self.open_doubts, gaps=has_gaps).exit_code
 
     @property
     def obstacle(self) -> str:
@@ -201,7 +212,7 @@ class Ending:
 
     @property
     def shown_word(self) -> str:
-        """The word of the outcome for people, who have accepted some findings."""
+        """The word of the outcome without accepted findings. A pass is then ``accepted``."""
         if not self.is_accepted:
             return self.word
         return RunOutcome.of(self.command_exit_code).word if self.command_exit_code else ACCEPTED
@@ -311,7 +322,10 @@ class RunRecord:
     read_copies: CopiesReader | None = field(default=None, kw_only=True, compare=False, repr=False)
 
     def about(self, finding: Finding) -> RunRecord:
-        """The run as an example of one of its findings. Never store the result's ending."""
+        """The run as the page of a further finding shows it. Other findings change nothing.
+
+        Never store the ending of the result, because it has another headline.
+        """
         if finding not in self.ending.beside:
             return self
         repeats = self.repeats_beside.get(finding.id, Repeats(finding=finding.id))
@@ -319,10 +333,14 @@ class RunRecord:
         return replace(self, ending=ending, repeats=repeats, explanation=None, noticed=None)
 
     def about_check(self, check: str) -> RunRecord:
-        """The run as an example of the finding that a check shows, if possible the headline's."""
-        findings = (one for one in (self.ending.own, *self.ending.beside) if one)
-        shown = (one for one in findings if one.witness.check == check)
-        return next(map(self.about, shown), self)
+        """The run as the page of a check's first finding shows it. Without one, it is unchanged.
+
+        The finding in the headline comes first.
+        """
+        for finding in (self.ending.own, *self.ending.beside):
+            if finding and finding.witness.check == check:
+                return self.about(finding)
+        return self
 
     @property
     def copies(self) -> Copies | None:
@@ -342,8 +360,11 @@ class RunRecord:
     @property
     def not_shown(self) -> tuple[str, ...]:
         """A sentence for each extra that the checks or the reports had to leave out."""
-        figures = (result.figures.get(NOT_SHOWN) for result in self.results)
-        of_checks = (str(words) for it in figures if isinstance(it, tuple) for words in it)
+        of_checks: list[str] = []
+        for result in self.results:
+            sentences = result.figures.get(NOT_SHOWN)
+            if isinstance(sentences, tuple):
+                of_checks.extend(map(str, sentences))
         return (*of_checks, *self.missing.values())
 
     @property

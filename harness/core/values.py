@@ -56,7 +56,7 @@ def freeze(data: object) -> Value:
     if type(data) is list:
         if _FROZEN.issuperset(map(type, data)):
             return tuple(data)
-        return tuple([it if type(it) in _FROZEN else freeze(it) for it in data])
+        return tuple([element if type(element) in _FROZEN else freeze(element) for element in data])
     match data:
         case float() if data.is_integer() and abs(data) < EXACT:
             return int(data)
@@ -115,5 +115,5 @@ def show(value: Value) -> str:
 
 def natural_order(text: str) -> list[tuple[int, str]]:
     """A sort key for shown values, with which ``2`` comes before ``10``."""
-    parts = re.split("([0-9]+)", text)
+    parts = re.split("([0-9]+)", text)  # The numbers are at the odd places.
     return [(len(part) if place % 2 else 0, part) for place, part in enumerate(parts)]

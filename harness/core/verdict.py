@@ -311,10 +311,13 @@ def gravest(results: Iterable[CheckResult]) -> tuple[CheckResult, Anomaly] | Non
 
     Among equally severe violations, those that are proven by operations are preferred.
     """
-    found = [(result, anomaly) for result in results for anomaly in result.anomalies]
-    return min(
-        found, key=lambda pair: (gravity(pair[1].kind), not pair[1].operations), default=None
-    )
+
+    def rank(violation: tuple[CheckResult, Anomaly]) -> tuple[int, bool]:
+        _, anomaly = violation
+        return gravity(anomaly.kind), not anomaly.operations
+
+    violations = [(result, anomaly) for result in results for anomaly in result.anomalies]
+    return min(violations, key=rank, default=None)
 
 
 class ExitCode(int, Enum):

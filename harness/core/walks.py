@@ -176,17 +176,18 @@ def unmet_of(faults: Iterable[FaultRecord]) -> Unmet | None:
 
 def tallies_of(faults: Iterable[FaultRecord]) -> list[Tally]:
     """The tally of each walk of a run. Walks of version 0.5.0 have none."""
-    figures: list[Any] = [fault.took_effect.figures for fault in faults]
-    stored = (
-        {**cast(Any, thaw(one[TALLY])), **json.loads(one.get(LESSONS, "{}"))}
-        for one in figures
-        if one.get(TALLY)
-    )
-    return [Tally(**_known_fields(Tally, one)) for one in stored]
+    tallies = []
+    for fault in faults:
+        figures: Any = fault.took_effect.figures
+        if figures.get(TALLY):
+            lessons = json.loads(figures.get(LESSONS, "{}"))
+            stored = {**cast(Any, thaw(figures[TALLY])), **lessons}
+            tallies.append(Tally(**_known_fields(Tally, stored)))
+    return tallies
 
 
 def _known_fields(kind: Any, stored: Mapping[str, Any]) -> dict[str, Any]:
-    """A later version may store further fields."""
+    """The stored values for which a dataclass has a field. A later version may store more."""
     return {one.name: stored[one.name] for one in fields(kind) if one.name in stored}
 
 
@@ -202,11 +203,11 @@ def story_of(faults: Iterable[FaultRecord]) -> list[Scene]:
 
 
 def planned_numbers(walk: FaultRecord) -> dict[int, int]:
-    """The number of each scene → that of its step in the plan, which survives shrinking."""
-    taken: Any = thaw(walk.took_effect.figures.get(STEPS, ()))
+    """Maps each scene's number to that of its step in the plan. Shrinking keeps the latter."""
+    steps: Any = thaw(walk.took_effect.figures.get(STEPS, ()))
     numbers = {scene.step: scene.step for scene in story_of([walk])}
-    if len(taken) == len(numbers):  # A converted walk can have several steps for one scene.
-        numbers |= {scene: step["number"] for scene, step in zip(numbers, taken, strict=True)}
+    if len(steps) == len(numbers):  # A converted walk can have several steps for one scene.
+        numbers |= {scene: step["number"] for scene, step in zip(numbers, steps, strict=True)}
     return numbers
 
 

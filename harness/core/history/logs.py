@@ -63,7 +63,7 @@ def steps(call: Call, result: Any) -> Sequence[Step]:
         return ((call.f, call.key, call.value, result),)
     asked: Any = call.value
     answers = result or (None,) * len(asked)
-    return [(f, key, value, it) for (f, key, value), it in zip(asked, answers, strict=True)]
+    return [(f, key, value, answer) for (f, key, value), answer in zip(asked, answers, strict=True)]
 
 
 def aborts(call: Call) -> bool:
@@ -84,15 +84,21 @@ def are_records(value: object) -> bool:
 
 
 def commit_floor(commits: Sequence[Operation]) -> tuple[int, Operation] | None:
-    """The least offset that can be committed after some commits, and the last acknowledged one.
+    """The lowest committed offset that these commits allow, and the last acknowledged commit.
 
-    It holds for systems that keep the last offset, and for those that keep the highest.
+    None if no commit was acknowledged. The bound holds for systems that keep the last offset, and
+    for those that keep the highest.
     """
-    done = (it for it in commits if it.outcome is Outcome.OK)
-    if (last := max(done, key=lambda it: it.start, default=None)) is None:
+    acknowledged = (commit for commit in commits if commit.outcome is Outcome.OK)
+    last = max(acknowledged, key=lambda commit: commit.start, default=None)
+    if last is None:
         return None
-    late = (it for it in commits if it.end is None or it.end >= last.start)
-    return min(cast(int, it.call.value) for it in late if it.outcome is not Outcome.FAIL), last
+    # Any commit that had not ended when the last one began may have taken effect after it.
+    late = (commit for commit in commits if commit.end is None or commit.end >= last.start)
+    offsets = (
+        cast(int, commit.call.value) for commit in late if commit.outcome is not Outcome.FAIL
+    )
+    return min(offsets), last
 
 
 def wanted_instead(f: str, result: object) -> str:

@@ -51,7 +51,8 @@ class Payloads:
             return ""
         rng = derive(self.seed, f"payload/{key}/{number}")
         usual = self.typical * rng.random() / (1 - rng.random())
-        length = int(share * min(max(usual, OUTLIER_BYTES / (1 - rng.random()) ** 2), self.largest))
+        outlier = OUTLIER_BYTES / (1 - rng.random()) ** 2
+        length = int(share * min(max(usual, outlier), self.largest))
         padding = rng.randbytes(length // 2 + 1).hex()[:length]
         return f"v{number}-{length}-{_checksum(key, number, padding)}-{padding}"
 
@@ -61,12 +62,13 @@ class Payloads:
             return EMPTY if self.has_empty else "an empty value"
         if not (head := _HEAD.match(text)):
             return f"a damaged value of {len(text):,} bytes that begins with {text[:12]!r}"
-        number = int(head[1])
-        written = head.end() + int(head[2])
+        digits, padding_length, checksum = head.groups()
+        number = int(digits)
+        full_length = head.end() + int(padding_length)
         padding = text[head.end() :]
-        if len(text) != written:
-            return f"value {number} with {len(text):,} bytes instead of {written:,}"
-        if head[3] != _checksum(key, number, padding):
+        if len(text) != full_length:
+            return f"value {number} with {len(text):,} bytes instead of {full_length:,}"
+        if checksum != _checksum(key, number, padding):
             return f"value {number} with changed bytes, or that of another key"
         return number
 

@@ -17,8 +17,8 @@ def as_steps(value: Value) -> tuple[Step, ...]:
     items: tuple[Any, ...] = value if isinstance(value, tuple) else ()
     for item in items:
         if not isinstance(item, tuple) or len(item) != 3:
-            return tuple(it for it in items if isinstance(it, tuple) and len(it) == 3)
-    return items
+            return tuple(step for step in items if isinstance(step, tuple) and len(step) == 3)
+    return items  # Each item is a function, a key and a value, so no copy is needed.
 
 
 def steps_of(call: Call) -> tuple[Step, ...]:

@@ -22,11 +22,11 @@ WatchEvent: TypeAlias = tuple[int, Value]
 
 
 def events_of(answer: Value) -> tuple[WatchEvent, ...] | None:
-    """The events in the answer to a watch. None if it is no list of events."""
+    """The events in the answer to a watch. None unless all are pairs of revision and value."""
     if type(answer) is not tuple:
         return None
-    for it in answer:
-        if type(it) is not tuple or len(it) != 2 or type(it[0]) is not int:
+    for event in answer:
+        if type(event) is not tuple or len(event) != 2 or type(event[0]) is not int:
             return None
     return cast("tuple[WatchEvent, ...]", answer)
 

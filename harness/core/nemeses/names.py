@@ -51,10 +51,13 @@ def parse_fault(fault: str) -> FaultName:
 
     Values can also follow the aim.
     """
-    rest = _VALUE.sub("", fault)
-    name, _, aim = rest.partition("@")
-    family, colon, variant = (name if aim else rest).partition(":")
-    return FaultName(family, variant if colon else None, aim, tuple(_VALUE.findall(fault)))
+    without_values = _VALUE.sub("", fault)
+    name, _, aim = without_values.partition("@")
+    if not aim:
+        name = without_values
+    family, colon, variant = name.partition(":")
+    values = tuple(_VALUE.findall(fault))
+    return FaultName(family, variant if colon else None, aim, values)
 
 
 def is_lasting(fault: str) -> bool:

@@ -30,7 +30,7 @@ GAP_NS = {"calm": 4 * SECOND, "normal": SECOND // 2, "brutal": 0}
 
 
 def short_period(first: FaultStep, *others: FaultStep) -> Period:
-    """A period of at most :data:`FAULT_NS`. The other faults take place during the first one."""
+    """A period of at most :data:`FAULT_NS`. The other faults fill the middle 80 % of the first."""
     duration_ns = min(FAULT_NS, first.duration_ns)
     inner_ns = duration_ns * 8 // 10
     inner = (replace(step, at_ns=duration_ns // 10, duration_ns=inner_ns) for step in others)
@@ -60,7 +60,8 @@ def lay_out(
     for number, period in enumerate(periods, start=1):
         steps += shifted(period, at_ns)
         at_ns += length_ns(period) + GAP_NS[intensity]
-        if number >= at_least and at_ns + FAULT_NS + SECOND > load_ns:
+        has_room_for_another = at_ns + FAULT_NS + SECOND <= load_ns
+        if number >= at_least and not has_room_for_another:
             break
     return tuple(numbered(steps))
 

@@ -51,16 +51,22 @@ class Amount:
         exact = parse_amount(re.sub("^[+-]", "", text), self.factors, has_parts=self.has_parts)
         if exact is None:
             return None
-        exact *= -1 if text.startswith("-") else 1
+        if text.startswith("-"):
+            exact = -exact
         number = round(exact, self.decimals or None)
         size = abs(number) if self.is_signed else number
-        return number if self.least <= size <= self.most and abs(exact - number) < 1e-4 else None
+        is_in_range = self.least <= size <= self.most
+        has_allowed_decimals = abs(exact - number) < 1e-4
+        return number if is_in_range and has_allowed_decimals else None
 
     def show(self, parameter: Value) -> str:
+        """Writes a number in the largest unit in which it is whole, or else in the first unit."""
         assert isinstance(parameter, int | float)
         whole = [suffix for suffix, factor in self.factors.items() if parameter % factor == 0]
-        suffix = max(whole if parameter else (), key=self.factors.__getitem__, default=None)
-        suffix = next(iter(self.factors)) if suffix is None else suffix
+        if parameter and whole:
+            suffix = max(whole, key=self.factors.__getitem__)
+        else:
+            suffix = next(iter(self.factors))
         return f"{parameter / self.factors[suffix]:.15g}{suffix}"
 
     def describe(self) -> str:
