@@ -99,9 +99,10 @@ def adequacy(record: RunRecord) -> Adequacy:
 
 
 def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
+    """Yields the reasons why the operations prove too little, whatever the faults were."""
     spec = record.plan.spec if record.plan else RunSpec()
     doubt = delay_doubt(record.plan) if record.plan else ""
-    cause = doubt and f", and {doubt}"
+    cause = f", and {doubt}" if doubt else ""
     if not figures["ok"]:
         yield nothing_succeeded(figures["operations"]) + cause
     elif unwritten := _too_few_writes(record):
@@ -116,14 +117,27 @@ def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
 
 
 def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
+    """Yields the reasons why the faults, or the answers during and after them, prove too little."""
     spec = record.plan.spec if record.plan else RunSpec()
-    asked = [it for it in spec.nemeses if it not in spec.optional] if record.plan else []
+    faults = _faults_that_count(record, spec)
+    yield from _missing_faults(record, spec, faults)
+    yield from _about_each_fault(record, spec, faults, figures)
+    if record.faults and figures["ok"]:
+        yield from _too_few_answers(record, spec, faults, figures)
+
+
+def _faults_that_count(record: RunRecord, spec: RunSpec) -> list[FaultRecord]:
     # The end of the load often stops a fault. That counts only if its nemesis had no other.
-    in_time = {fault.kind for fault in record.faults if not fault.is_too_late} | {*spec.optional}
-    faults = [it for it in record.faults if not (it.is_too_late and it.kind in in_time)]
+    excused = {fault.kind for fault in record.faults if not fault.is_too_late} | {*spec.optional}
+    faults = [fault for fault in record.faults if not (fault.is_too_late and fault.kind in excused)]
     # The proof of a fault with parts says whether enough of them took effect.
-    faults = [fault for fault in faults if PART_OF not in fault.resolved or not fault.undone]
-    seen = {(fault.kind, aim) for fault in faults for aim in ("", EACH, fault.resolved.get(AIM))}
+    return [fault for fault in faults if PART_OF not in fault.resolved or not fault.undone]
+
+
+def _missing_faults(
+    record: RunRecord, spec: RunSpec, faults: Sequence[FaultRecord]
+) -> Iterator[str]:
+    """Yields a reason if ``all`` had too few faults, and for each named nemesis that had none."""
     if spec.optional and not faults:
         yield "no fault was injected, because the load was too short"
     elif spec.optional and record.plan and record.plan.follows and record.plan.adapts:
@@ -133,6 +147,8 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
                 f"--nemesis all had time for only {counted(len(faults), 'fault')}, fewer than "
                 f"{fewest}. {MORE_TIME}"
             )
+    asked = [name for name in spec.nemeses if name not in spec.optional] if record.plan else []
+    seen = {(fault.kind, aim) for fault in faults for aim in ("", EACH, fault.resolved.get(AIM))}
     for name in asked:
         family, _, aim, _ = parse_fault(name)
         # A shrunk plan may have lost all faults of an aim.
@@ -145,29 +161,46 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
                 else "the load was too short"
             )
             yield f"no {name} fault was injected, because {why}"
+
+
+def _about_each_fault(
+    record: RunRecord, spec: RunSpec, faults: Sequence[FaultRecord], figures: dict[str, int]
+) -> Iterator[str]:
+    """Yields a reason for each fault that went wrong, or during which too few calls succeeded.
+
+    A small share of the faults may go wrong, if all of these were undone.
+    """
     doubts = {
         fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
         for fault in faults
     }
-    for fault in (fault for fault in faults if fault.only_killed and doubts[fault.id]):
-        doubts[fault.id][0] += f". {data_advice(is_compose=bool(spec.compose))}"
+    for fault in faults:
+        if fault.only_killed and doubts[fault.id]:
+            doubts[fault.id][0] += f". {data_advice(is_compose=bool(spec.compose))}"
     failed = [fault for fault in faults if doubts[fault.id]]
-    is_optional = all(it.kind in spec.optional for it in failed)
-    share = MAX_OPTIONAL_SHARE if is_optional else MAX_INEFFECTIVE_SHARE
-    harmless = len(failed) <= share * len(faults) and all(it.undone for it in failed)
+    are_optional = all(fault.kind in spec.optional for fault in failed)
+    allowed_share = MAX_OPTIONAL_SHARE if are_optional else MAX_INEFFECTIVE_SHARE
+    are_few = len(failed) <= allowed_share * len(faults)
+    are_harmless = are_few and all(fault.undone for fault in failed)
     untested = _untested(record, faults)
     for fault in faults:
-        yield from () if harmless and fault.kind not in untested else doubts[fault.id]
+        if not are_harmless or fault.kind in untested:
+            yield from doubts[fault.id]
         ok = figures.get(f"{fault.id}.ok", 0)
         if fault.began_ns is not None and ok < spec.min_ok_during:
             yield (
                 f"{few(ok)} succeeded during {fault.id} {fault.kind} ({fault.words}), fewer than "
                 f"{spec.min_ok_during:,}"
             )
-    if not record.faults or not figures["ok"]:
-        return
+
+
+def _too_few_answers(
+    record: RunRecord, spec: RunSpec, faults: Sequence[FaultRecord], figures: dict[str, int]
+) -> Iterator[str]:
+    """Yields a reason if too few operations succeeded during all faults, or after the last one."""
     nodes = record.plan.nodes if record.plan else ()
-    during, ok = figures["during_faults"], figures["ok_during"]
+    during = figures["during_faults"]
+    ok = figures["ok_during"]
     # Without a majority many systems cannot serve. Such a fault tests which data the servers have
     # afterwards.
     if not all(_may_stop_all(fault, spec.services or [Service("", nodes)]) for fault in faults):
@@ -198,7 +231,7 @@ def _about_services(record: RunRecord) -> Iterator[str]:
         return
     spec = record.plan.spec
     holders = data_services(spec.services)
-    is_store = any(one.serves_clients and one.name not in spec.trusted for one in holders)
+    is_store = any(holder.serves_clients and holder.name not in spec.trusted for holder in holders)
     if is_store or takes_turns(spec):
         names = ", ".join(service.name for service in holders)
         lacks_folder = spec.compose and not holders[0].has_folder
@@ -241,12 +274,17 @@ def _too_few_writes(record: RunRecord) -> str:
 
 def _may_stop_all(fault: FaultRecord, services: Sequence[Service]) -> bool:
     """Whether a fault took away a service, or a node or link for which no failover is known."""
-    names = service_names(services)
+    service_of = service_names(services)
     for service in services:
-        has_spares = service.serves_clients or fault.voters(()) == service.nodes
-        if _stops(fault, service.nodes, len(service.nodes) // 2 + 1 if has_spares else 1):
+        can_fail_over = service.serves_clients or fault.voters(()) == service.nodes
+        majority = len(service.nodes) // 2 + 1
+        if _stops(fault, service.nodes, majority if can_fail_over else 1):
             return True
-    return any(names.get(one, "") != names.get(other, "") for one, other in cut_links([fault]))
+    # A link between two services has no known failover.
+    return any(
+        service_of.get(source, "") != service_of.get(destination, "")
+        for source, destination in cut_links([fault])
+    )
 
 
 def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
@@ -275,12 +313,14 @@ def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
     """
     if fault.took_effect.holds or fault.began_ns is None or not fault.healed.holds:
         return False
-    others = (it for it in faults if it.resolved.get(PART_OF) != fault.id)
-    effective = [it for it in others if it.took_effect.holds]
-    return any(it.kind == fault.kind for it in effective) and any(
-        _silenced(it) and (it.in_force(fault.began_ns) or fault.in_force(it.began_ns or 0))
-        for it in effective
-    )
+    others = (other for other in faults if other.resolved.get(PART_OF) != fault.id)
+    effective = [other for other in others if other.took_effect.holds]
+    if not any(other.kind == fault.kind for other in effective):
+        return False
+    for other in filter(_silenced, effective):
+        if other.in_force(fault.began_ns) or fault.in_force(other.began_ns or 0):
+            return True
+    return False
 
 
 def nothing_compared(operations: Sequence[Operation]) -> str:
@@ -339,18 +379,19 @@ def _outcomes(operations: Sequence[Operation], prefix: str = "") -> dict[str, in
 
 def _number_within(operations: Sequence[Operation], spans: Sequence[tuple[int, int | None]]) -> int:
     """The number of operations that began and ended within one of the periods."""
-    count = latest = 0
+    count = latest_end = 0
     ordered = sorted(spans, key=lambda it: it[0])
     # Of the periods that had begun at the call of an operation, only the longest one matters.
     starts = [since for since, _ in ordered]
     calls = called_in_each(operations, zip_longest(starts, starts[1:]))
     for (_, until), called in zip(ordered, calls, strict=True):
-        latest = max(latest, FOREVER if until is None else until)
-        count += len(between(called, "end", high=latest - 1))
+        latest_end = max(latest_end, FOREVER if until is None else until)
+        count += len(between(called, "end", high=latest_end - 1))
     return count
 
 
 def _figures(record: RunRecord) -> dict[str, int]:
+    """Counts the operations and the faults. :func:`adequacy` describes each figure."""
     operations, faults = record.history.operations, record.faults
     figures = {"operations": len(operations), **_outcomes(operations)}
     figures["faults"] = len(faults)
@@ -367,13 +408,14 @@ def _figures(record: RunRecord) -> dict[str, int]:
     proven = [span for fault, span in spans if fault.took_effect.holds]
     figures["during_faults"] = len(called_within(operations, proven))
     # A client can find no news without asking a node.
-    telling = of_form(operations, lambda it: not (it.call.function.local and it.result == ()))
-    ok = successful(telling)
-    figures["ok_during"] = _number_within(ok, proven or [span for _, span in spans])
-    answers = of_form(telling, lambda it: is_answer(it.outcome, it.error))
-    figures["answered_during"] = _number_within(answers, proven or [span for _, span in spans])
-    healed = [it.ended_ns for it, _ in spans if it.ended_ns is not None]
-    figures["ok_after"] = len(between(ok, "start", low=max(healed))) if healed else 0
+    asked = of_form(operations, lambda op: not (op.call.function.local and op.result == ()))
+    ok = successful(asked)
+    periods = proven or [span for _, span in spans]
+    figures["ok_during"] = _number_within(ok, periods)
+    answers = of_form(asked, lambda op: is_answer(op.outcome, op.error))
+    figures["answered_during"] = _number_within(answers, periods)
+    ends_ns = [fault.ended_ns for fault, _ in spans if fault.ended_ns is not None]
+    figures["ok_after"] = len(between(ok, "start", low=max(ends_ns))) if ends_ns else 0
     reads = final_reads(operations)
     figures["final_keys"], figures["unread_keys"] = len(reads), len(unread(reads))
     return figures

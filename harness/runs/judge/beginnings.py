@@ -24,7 +24,9 @@ Check: TypeAlias = Callable[[str, History, Choices], Judged]
 
 
 def with_known_beginning(judged: Judged, choices: Choices, check: Check) -> Judged:
-    """Returns a pass for any initial state only if the objects can have begun empty, or at zero.
+    """Lets a pass with ``initial=any`` stand only if the objects can have begun empty, or at zero.
+
+    Any other verdict is returned unchanged.
 
     Raises:
         UsageError: the history passes only for another initial state, or for one that it may have
@@ -36,19 +38,23 @@ def with_known_beginning(judged: Judged, choices: Choices, check: Check) -> Judg
     is_empty = result.checker == LINEARIZABLE and ASSUMED not in result.figures
     if judged.outcome is not RunOutcome.PASSED or options != "initial=any" or is_empty:
         return judged
-    doubtful, keys = result.figures.get(DOUBTFUL), result.figures.get(DOUBTFUL_KEYS)
+    doubtful = result.figures.get(DOUBTFUL)
+    keys = result.figures.get(DOUBTFUL_KEYS)
     choices = replace(choices, limits=explaining(choices.limits))
     if doubtful is None:
         history = _without_occupied_keys(history)
         quick = replace(choices, verdict_only=True)
-        if (plain := check(name, history, quick)).outcome is RunOutcome.UNDECIDED:
+        plain = check(name, history, quick)
+        if plain.outcome is RunOutcome.UNDECIDED:
             return judged.undecided(plain.record.ending.sentence)
         if plain.outcome is not RunOutcome.BROKEN or _passes_if_blank(name, history, quick, check):
             return judged
-    empty = check(name, history, choices)
-    anomalies = empty.record.results[0].anomalies
-    sentences = (it.sentence for it in anomalies if not isinstance(keys, tuple) or it.key in keys)
-    sentence = next(sentences, empty.record.ending.sentence)
+    from_empty = check(name, history, choices)
+    sentence = from_empty.record.ending.sentence
+    for anomaly in from_empty.record.results[0].anomalies:
+        if not isinstance(keys, tuple) or anomaly.key in keys:
+            sentence = anomaly.sentence
+            break
     assumed = doubtful or result.figures.get(ASSUMED) or "there was data at first"
     raise UsageError(
         f"{sentence.removesuffix('.')}. This is legal only if {assumed}. Pass --model {name} if "
@@ -57,6 +63,7 @@ def with_known_beginning(judged: Judged, choices: Choices, check: Check) -> Judg
 
 
 def _passes_if_blank(name: str, history: History, choices: Choices, check: Check) -> bool:
+    """Whether the history passes if the objects begin as zero, an empty text or an empty list."""
     for blank in ("0", '""', "[]"):
         with suppress(UsageError):  # A lock cannot be zero, nor a counter a text.
             if check(f"{name}:initial={blank}", history, choices).outcome is RunOutcome.PASSED:

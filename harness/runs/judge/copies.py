@@ -10,7 +10,10 @@ from harness.reports.words import counted
 
 
 def copies_remark(record: RunRecord, *, broken: bool) -> str:
-    """The count of the disks. Empty if they did not count, or if a violation says more."""
+    """The remark on how many disks had each write before its acknowledgement.
+
+    Empty if the run did not count copies, or if it has a violation (``broken``).
+    """
     plan = record.plan
     if broken or not (plan and plan.counts_copies and (copies := record.copies)):
         return ""
@@ -28,7 +31,8 @@ def copies_remark(record: RunRecord, *, broken: bool) -> str:
 
 
 def _majority(copies: Copies) -> str:
-    least, nodes = min(len(write.durable) for write in copies.writes.values()), len(copies.nodes)
+    least = min(len(write.durable) for write in copies.writes.values())
+    nodes = len(copies.nodes)
     where = f" on at least {least} of {nodes} disks" if nodes > 1 else ""
     writes = f"Each of {len(copies.writes):,} writes" if len(copies.writes) > 1 else "One write"
     return f"{writes} was synced{where} before its acknowledgement."

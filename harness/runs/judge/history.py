@@ -100,7 +100,7 @@ def _if_tested(judged: Judged) -> Judged:
 
 
 def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
-    """A pass counts only if no guess about the file hides a violation."""
+    """Withdraws a pass, or adds a warning to it, if a guess about the file may hide a violation."""
     if judged.outcome is not RunOutcome.PASSED:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
@@ -120,13 +120,15 @@ def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
 
 
 def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
-    """Names the model with which the history passes, if only initial values make a violation."""
+    """Adds a hint at ``initial=any`` to a violation, if the history passes with this option."""
     record = judged.record
     if judged.outcome is not RunOutcome.BROKEN:
         return judged
     model = "multi-register" if judged.model == RW_REGISTER else judged.model or ""
     entry = MODELS.get(model.partition(":")[0])
-    if entry is None or "initial" not in entry.options or "initial=" in model:
+    if entry is None or "initial" not in entry.options:
+        return judged
+    if "initial=" in model:
         return judged
     if record.history.sessions_only or record.history.completions_only:
         return judged  # The search would ignore the order of each client.
@@ -140,7 +142,8 @@ def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> 
     operations = recorded.history.operations
     of_key = having(operations, "key", [anomalies[0].key])
     with suppress(UsageError):
-        if len(operations) > 2 * len(of_key) > 0:  # One key is checked much faster.
+        is_small_part = len(operations) > 2 * len(of_key) > 0
+        if is_small_part:  # One key is checked much faster.
             part = replace(recorded, history=replace(recorded.history, operations=of_key))
             if _judge_object(judged.path, part, wider).outcome is RunOutcome.BROKEN:
                 return judged
@@ -161,20 +164,20 @@ def _reads_unwritten(history: History, key: Value) -> bool:
             return reads_too_early(history)
         return True
     operations = having(history.operations, "key", [key])
-    known, until = set[Value](), FOREVER
+    values_written, first_read_end = set[Value](), FOREVER
     for op in operations:
-        if op.start > until:
+        if op.start > first_read_end:
             break
-        known.add(written(op))
-        if op.result is not None and op.result not in known:
+        values_written.add(written(op))
+        if op.result is not None and op.result not in values_written:
             return True
         if op.result is not None and op.call.f in PLAIN_READS:
-            until = min(until, op.end or until)
+            first_read_end = min(first_read_end, op.end or first_read_end)
     return False
 
 
 def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
-    """A violation counts only if all readings of the file have one."""
+    """Checks a file. A violation becomes a question if another reading may have none."""
     judged = _judge(path, recorded, choices)
     if judged.outcome is not RunOutcome.BROKEN:
         return judged
@@ -210,14 +213,11 @@ def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         return _judge_stream(
             for_model(recorded, "logs"), partial(_judge_log, path, choices=choices)
         )
-    transactions = model is None and TXN in called and {*called} <= {TXN, INIT}
+    has_only_transactions = model is None and TXN in called and {*called} <= {TXN, INIT}
     if TXN not in called and choices.promise == STRICT_SERIALIZABLE:
         choices = replace(choices, promise=LINEARIZABLE)  # For single operations it is the same.
-    if (
-        transactions
-        or model in TRANSACTION_MODELS
-        or choices.promise in (*ISOLATION_LEVELS, *BETWEEN)
-    ):
+    promises_isolation = choices.promise in (*ISOLATION_LEVELS, *BETWEEN)
+    if has_only_transactions or model in TRANSACTION_MODELS or promises_isolation:
         from harness.runs.judge.transactions import judge_transactions  # Few files need it.
 
         recorded = for_model(recorded, "steps")
@@ -226,8 +226,11 @@ def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
 
 
 def _is_log(recorded: Recorded) -> bool:
-    """Queues also have ``send`` and ``poll``, but their polls return no pairs with offsets."""
-    if any(it.id == KAFKA for it in recorded.assumptions):
+    """Whether a history without a model is one of logs such as Kafka's.
+
+    Queues also have ``send`` and ``poll``, but their polls return no pairs with offsets.
+    """
+    if any(assumption.id == KAFKA for assumption in recorded.assumptions):
         return True
     called = recorded.history.called().keys()
     if not called or not called <= _LOG_FUNCTIONS | {logs.ASSIGN, logs.SUBSCRIBE}:
@@ -256,7 +259,7 @@ def _require_log(history: History) -> None:
 
 
 def _judge_stream(recorded: Recorded, check: Callable[[Recorded], Judged]) -> Judged:
-    """Checks logs or watches. Other tools may return numbers as texts."""
+    """Checks logs or watches, and checks them again if unknown values may be numbers in texts."""
     judged = check(recorded)
     # The guess takes as long as the check, and explains only values that no call had written.
     kinds = {anomaly.kind for result in judged.record.results for anomaly in result.anomalies}
@@ -288,8 +291,9 @@ def _judge_watched(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     if watches.outcome is RunOutcome.BROKEN:
         return watches
     calls = of_form(history.operations, lambda op: op.call.f not in _WATCHING)
-    given = {type(written(op)) for op in samples(calls)}
-    if {type(op.result) for op in samples(calls) if op.call.f == "read"} & {tuple, Record} - given:
+    written_types = {type(written(op)) for op in samples(calls)}
+    read_types = {type(op.result) for op in samples(calls) if op.call.f == "read"}
+    if read_types & ({tuple, Record} - written_types):
         words = "reads are not judged, because they return more than a value. Record only the value"
         return watches.warned(words)
     plain = replace(recorded, header=Header(), history=replace(history, operations=calls))
@@ -367,7 +371,8 @@ def _judge_guessed(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         return _judge_as(model, path, recorded, choices)
 
     judged = judged_as(guessed.models[0])
-    if any(it.verdict is Verdict.INVALID for it in judged.record.results[1:]):
+    further_results = judged.record.results[1:]
+    if any(result.verdict is Verdict.INVALID for result in further_results):
         return judged  # These checks need no model.
     if not guessed.proves_violation or len(guessed.models) > 1:
         judged = _same_for_all_models(judged, guessed, judged_as)
@@ -397,9 +402,9 @@ def _same_for_all_models(
     names = list(guessed.names)
     if "initial" in MODELS[names[0]].options and judged.model == names[0]:
         names.append(f"{names[0]}:initial=any")
-        anything = judged_as(names[-1])
-        if anything.outcome is RunOutcome.BROKEN:
-            return anything
+        with_any_start = judged_as(names[-1])
+        if with_any_start.outcome is RunOutcome.BROKEN:
+            return with_any_start
     # The system may be correct, so the message does not begin with a violation.
     sentence = judged.record.results[0].anomalies[0].sentence
     if guessed.condition:
@@ -424,11 +429,11 @@ def _judge_as(
     history = recorded.history
     name = None
     if model is not None:
-        known = parse_model(model)
-        name = known.name.partition(":")[0]
+        parsed = parse_model(model)
+        name = parsed.name.partition(":")[0]
         for f, index in history.called().items():
-            if f not in known.functions:
-                names = ", ".join(sorted(known.functions))
+            if f not in parsed.functions:
+                names = ", ".join(sorted(parsed.functions))
                 raise UsageError(
                     f"{path}: event {index} is a {f!r}, but model {model} has only: {names}"
                 )
@@ -437,18 +442,22 @@ def _judge_as(
     evidence = Evidence(history=history, nodes=recorded.header.nodes, model=model)
     promise = choices.promise or LINEARIZABLE
     levels: When = "never" if choices.verdict_only else "unless lost"
-    usual = LinearizabilityCheck(promise, choices.engine, levels, explain=not choices.verdict_only)
-    checkers = [checker or usual]
+    linearizability = LinearizabilityCheck(
+        promise, choices.engine, levels, explain=not choices.verdict_only
+    )
+    checkers = [checker or linearizability]
     if name == "set" and has_repeated_elements(history):
         checkers.append(DuplicateCheck())
     if promise == LINEARIZABLE:
         checkers += _further_checks(history, name)
-    counters = (
-        comparable(history) if promise == LINEARIZABLE and name in ("counter", "number") else []
-    )
-    checkers += [SumCheck()] if counters else []
+    checks_sums = promise == LINEARIZABLE and name in ("counter", "number")
+    counters = comparable(history) if checks_sums else []
+    if counters:
+        checkers.append(SumCheck())
     timed = run_timed(checkers, evidence, choices)
-    recorded = recorded.assuming(*_not_judged(history, timed[0], promise, sum(map(len, counters))))
+    results, _, _ = timed
+    left_out = _not_judged(history, results, promise, sums=sum(map(len, counters)))
+    recorded = recorded.assuming(*left_out)
     return judged_history(path, recorded, model, timed, model_given=choices.model is not None)
 
 
@@ -473,7 +482,10 @@ def _require_same_writes(history: History) -> None:
 def _not_judged(
     history: History, results: Sequence[CheckResult], promise: str, sums: int
 ) -> Iterator[Assumption]:
-    """What the checks leave out. ``sums`` results of increments are checked."""
+    """Yields a note on each part of the history that the checks leave out.
+
+    ``sums`` is the number of results of increments that they do check.
+    """
     for unclear in filter(None, (it.figures.get(UNCLEAR) for it in results)):
         words = "conditions that may count differently from the answers are not judged"
         yield Assumption("versions", f"{words}: {unclear}")
@@ -500,14 +512,15 @@ def _further_checks(history: History, model: str | None) -> list[Checker]:
     forms = samples(history.operations)
     if any(it.position is not None for it in forms):
         checks.append(RevisionCheck())
-    held = of_form(
-        history.operations, lambda it: it.call.f == "acquire" and it.outcome is Outcome.OK
+    acquired = of_form(
+        history.operations, lambda op: op.call.f == "acquire" and op.outcome is Outcome.OK
     )
-    named = all(it.call.value is not None for it in forms if it.call.f == "release")
-    if (
+    releases_have_values = all(op.call.value is not None for op in forms if op.call.f == "release")
+    has_tokens = (
         model != "semaphore"
-        and len(held) > 1
-        and all(type(it.result) is int for it in samples(held))
-    ):
-        checks.append(LeaseCheck() if model == "lease" or not named else LockCheck())
+        and len(acquired) > 1
+        and all(type(op.result) is int for op in samples(acquired))
+    )
+    if has_tokens:
+        checks.append(LeaseCheck() if model == "lease" or not releases_have_values else LockCheck())
     return checks

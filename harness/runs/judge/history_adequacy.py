@@ -25,8 +25,10 @@ def why_untested(history: History) -> str:
     if not (done := successful(forms)):
         return ""
     if not history.sums and all(op.call.function.blind for op in done):
-        asked = (op.call.f for op in forms if op.call.function.reads or op.call.f == "dequeue")
-        return next((f"no {f} succeeded" for f in asked), "")
+        for op in forms:
+            if op.call.function.reads or op.call.f == "dequeue":
+                return f"no {op.call.f} succeeded"
+        return ""
     if any(map(_is_write, done)) or not any(map(_is_write, forms)):
         return ""
     return "" if _shows_unanswered_write(history.operations) else "no write succeeded"
@@ -37,13 +39,15 @@ def _is_write(operation: Operation) -> bool:
 
 
 def _shows_unanswered_write(operations: Sequence[Operation]) -> bool:
+    """Whether an answer may show the effect of a write whose outcome is unknown."""
     writes = of_form(operations, lambda op: _is_write(op) and op.outcome is Outcome.INFO)
     answers = distinct(of_form(successful(operations), lambda op: op.result is not None), "result")
     called = {write.call.f for write in samples(writes)}
     if called & _ACCUMULATING:
         amounts = [1 if write.call.value is None else write.call.value for write in writes]
-        changed = len({(op.call.key, op.result) for op in answers}) > len(distinct(answers, "key"))
-        return changed or any(_may_include(read.result, amounts) for read in answers)
+        different_answers = {(op.call.key, op.result) for op in answers}
+        has_key_changed = len(different_answers) > len(distinct(answers, "key"))
+        return has_key_changed or any(_may_include(read.result, amounts) for read in answers)
     if TXN in called:
         given = [value for op in writes for f, _, value in steps_of(op.call) if f not in READING]
         got = [value for op in answers for f, _, value in as_steps(op.result) if f in READING]
@@ -53,6 +57,7 @@ def _shows_unanswered_write(operations: Sequence[Operation]) -> bool:
 
 
 def _may_include(answer: Value, amounts: Sequence[Value]) -> bool:
+    """Whether a number, a text or a list may have resulted from adding some of the amounts."""
     if isinstance(answer, int):
         return 0 < abs(answer) <= sum(abs(amount) for amount in amounts if isinstance(amount, int))
     if isinstance(answer, str):

@@ -33,6 +33,7 @@ def _worked(record: RunRecord) -> set[str]:
 
 
 def _never_worked(record: RunRecord) -> list[Kind]:
+    """The kinds of call without any success. Empty if no call at all has succeeded."""
     if not _is_real_load(record):
         return []
     worked = _worked(record)
@@ -48,7 +49,10 @@ def _failures(kind: Kind) -> str:
 
 
 def _is_unanswered(kind: Kind) -> bool:
-    """A definite refusal may mean that the system does not support a call."""
+    """Whether a kind's calls mostly got no answer, even without a fault.
+
+    Refusals do not count, because they may mean that the system does not support the call.
+    """
     unanswered = sum(call.outcome is Outcome.INFO for call in kind.calm)
     return unanswered >= max(LEAST_UNANSWERED, len(kind.calm) / 2)
 
@@ -78,7 +82,8 @@ def low_rate(record: RunRecord) -> Iterator[str]:
     """A sentence if the load was far below ``--rate``, although no fault held the clients up."""
     if not (record.plan and _is_real_load(record) and record.plan.spec.rate):
         return
-    spec, load = record.plan.spec, of_form(record.history.operations, lambda done: not done.final)
+    spec = record.plan.spec
+    load = of_form(record.history.operations, lambda done: not done.final)
     if not load:
         return
     until_ns = load[-1].start
@@ -96,17 +101,18 @@ def low_rate(record: RunRecord) -> Iterator[str]:
         f"The load stayed far below --rate {spec.rate:g}: {counted(spec.concurrency, 'client')} "
         f"(--concurrency) made only {rate:,.{0 if rate >= 10 else 1}f} calls per second"
     )
-    times: dict[str, list[int]] = {}
+    latencies_ns: dict[str, list[int]] = {}
     for done in calm:
         if done.outcome is Outcome.OK and done.end is not None:
-            times.setdefault(name_of(done.call), []).append(done.end - done.start)
-    if times:
-        slowest = max(times, key=lambda name: median(times[name]))
-        words += f". A typical {slowest} took {show_ms(round(median(times[slowest])))}"
+            latencies_ns.setdefault(name_of(done.call), []).append(done.end - done.start)
+    if latencies_ns:
+        slowest = max(latencies_ns, key=lambda name: median(latencies_ns[name]))
+        words += f". A typical {slowest} took {show_ms(round(median(latencies_ns[slowest])))}"
     yield f"{words}."
 
 
 def _calm_periods(record: RunRecord, until_ns: int) -> Iterator[tuple[int, int]]:
+    """Yields the start and the end of each period without a fault, up to ``until_ns``."""
     since_ns = 0
     for fault in sorted(record.faults, key=lambda fault: fault.asked_ns):
         if since_ns < min(fault.asked_ns, until_ns):

@@ -24,8 +24,10 @@ def _damage(record: RunRecord, anomaly: Anomaly) -> list[str]:
     """A sentence for each node that ran with damaged data. With traces, the cause says this."""
     ends = (call.end or call.start for call in named_by(record, anomaly))
     until_ns = max([*ends, anomaly.at_ns or 0]) or FOREVER
+    if not record.plan or record.traces:
+        return []
     sentences = []
-    for node in record.plan.nodes if record.plan and not record.traces else ():
+    for node in record.plan.nodes:
         damage = accepted_damage(record, node, until_ns)
         if places := [f"{place} ({fault})" for place, fault in damage.items() if place]:
             sentences.append(f"{node} had started with damaged data: {'; '.join(places[-SHOWN:])}.")
@@ -38,19 +40,23 @@ def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[str]:
     This is the first one after the writes that the anomaly names. Without such writes, it is the
     last one before the anomaly.
     """
-    spans = [
-        (it, short_name(fault)) for fault in record.faults for it in fault.spans(Effect.POWER_LOST)
+    losses = [
+        (span, short_name(fault))
+        for fault in record.faults
+        for span in fault.spans(Effect.POWER_LOST)
+        if span.detail
     ]
-    if not (losses := [it for it in spans if it[0].detail]):
+    if not losses:
         return []
     named = named_by(record, anomaly)
-    until = max([*map(end_of, named), anomaly.at_ns or 0]) or inf
-    losses = sorted((it for it in losses if it[0].start_ns <= until), key=lambda it: it[0].start_ns)
-    written = max((it.start for it in named if not shows_data(it)), default=inf)
-    after = [it for it in losses if written < (it[0].end_ns or inf)]
-    found: dict[str, str] = {}
-    for span, fault in after or reversed(losses):
+    until_ns = max([*map(end_of, named), anomaly.at_ns or 0]) or inf
+    losses = [(span, name) for span, name in losses if span.start_ns <= until_ns]
+    losses.sort(key=lambda loss: loss[0].start_ns)
+    last_write_ns = max((op.start for op in named if not shows_data(op)), default=inf)
+    after_writes = [(span, name) for span, name in losses if last_write_ns < (span.end_ns or inf)]
+    sentences: dict[str, str] = {}
+    for span, name in after_writes or reversed(losses):
         for node in span.nodes:
-            found.setdefault(node, f"The power loss of {node} ({fault}) undid {span.detail}.")
-    nodes = [it for it in found if it in anomaly.nodes] or [*found]
-    return [found[it] for it in sorted(nodes[:SHOWN])]
+            sentences.setdefault(node, f"The power loss of {node} ({name}) undid {span.detail}.")
+    nodes = [node for node in sentences if node in anomaly.nodes] or [*sentences]
+    return [sentences[node] for node in sorted(nodes[:SHOWN])]

@@ -64,9 +64,10 @@ def _judge(path: Path, choices: Choices, merged: tuple[Path, ...]) -> Judged:
 
 
 def outline_of(path: Path, choices: Choices) -> Outline | None:
-    """The outline of a home-made file. None if it cannot be read, or only once.
+    """The outline of a home-made file.
 
-    A file in a format with a definition is a whole test, so it has none.
+    None for a file that cannot be read, or can be read only once. Also None for a format with a
+    definition, because such a file is a whole test.
     """
     with suppress(HarnessError, OSError, MemoryError):  # The check of this path reports it.
         if path != STANDARD_INPUT and path.is_file() and _is_home_made(path, choices):
@@ -107,14 +108,14 @@ def _in_time(path: Path, limits: Limits) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    before = signal.signal(signal.SIGALRM, stop)
+    previous_handler = signal.signal(signal.SIGALRM, stop)
     left_s = min(max(limits.until - time.perf_counter(), 1e-6), LONGEST_TIMER_S)
-    others_s, _ = signal.getitimer(signal.ITIMER_REAL)
+    previous_timer_s, _ = signal.getitimer(signal.ITIMER_REAL)
     try:
         signal.setitimer(signal.ITIMER_REAL, left_s)
         yield
         if has_rung:  # A library may swallow the exception, for example during an import.
             stop()
     finally:
-        signal.signal(signal.SIGALRM, before)
-        signal.setitimer(signal.ITIMER_REAL, others_s)
+        signal.signal(signal.SIGALRM, previous_handler)
+        signal.setitimer(signal.ITIMER_REAL, previous_timer_s)

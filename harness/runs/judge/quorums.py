@@ -60,7 +60,10 @@ def with_unread_nodes(
     result: CheckResult, record: RunRecord, of_engine: Sequence[CheckResult]
 ) -> CheckResult:
     """Withdraws the claim that lost data is gone for good, if a node may still have it."""
-    if not (result.anomalies and (unread := _unread_nodes(record, of_engine))):
+    if not result.anomalies:
+        return result
+    unread = _unread_nodes(record, of_engine)
+    if not unread:
         return result
 
     def milder(words: str) -> str:
@@ -70,21 +73,23 @@ def with_unread_nodes(
     result = replace(result, reason=milder(result.reason), anomalies=anomalies)
     assert record.plan
     dead = exit_times(replace(record, results=tuple(of_engine))).keys() & unread
-    if 2 * len(dead) < len(record.plan.nodes) or record.plan.spec.promise not in FRESH_READS:
+    majority_runs = 2 * len(dead) < len(record.plan.nodes)
+    if majority_runs or record.plan.spec.promise not in FRESH_READS:
         return result
     return _as_stale(result)
 
 
 def _as_stale(result: CheckResult) -> CheckResult:
     """The result without the claim that data is gone. Transactions have their own proofs."""
-    claims = [one for one in result.anomalies if one.kind in _OF_A_MINORITY]
+    claims = [anomaly for anomaly in result.anomalies if anomaly.kind in _OF_A_MINORITY]
     if not claims or any(claim.transactions for claim in claims):
         return result
     anomalies = tuple(
-        replace(one, kind=_OF_A_MINORITY.get(one.kind, one.kind)) for one in result.anomalies
+        replace(anomaly, kind=_OF_A_MINORITY.get(anomaly.kind, anomaly.kind))
+        for anomaly in result.anomalies
     )
-    counted = {kind.replace(" ", "_") for kind in _OF_A_MINORITY}
-    figures = {name: value for name, value in result.figures.items() if name not in counted}
+    loss_figures = {kind.replace(" ", "_") for kind in _OF_A_MINORITY}
+    figures = {name: value for name, value in result.figures.items() if name not in loss_figures}
     figures[UNPROVEN] = len(claims)
     return replace(result, reason=anomalies[0].sentence, anomalies=anomalies, figures=figures)
 
@@ -101,13 +106,17 @@ def _unread_nodes(record: RunRecord, results: Sequence[CheckResult]) -> list[str
         return []
     finals = of_form(record.history.operations, lambda call: call.final)
     answered = {called_node(read) for read in finals if is_answer(read.outcome, read.error)}
-    failed = (one for one in liveness.anomalies if one.kind == findings.DOES_NOT_START_AGAIN)
-    nodes = {*record.plan.called_nodes, *(node for one in failed for node in one.nodes)}
+    failed_starts = (one for one in liveness.anomalies if one.kind == findings.DOES_NOT_START_AGAIN)
+    not_started = {node for anomaly in failed_starts for node in anomaly.nodes}
+    nodes = {*record.plan.called_nodes, *not_started}
     return sorted(nodes - answered)
 
 
 def _keeps_read_after_write(record: RunRecord, results: Sequence[CheckResult]) -> bool:
-    """Only a user's own system may have this promise, and none with a compare-and-set."""
+    """Whether a history with violations still keeps the weaker promise read-after-write.
+
+    Only a user's own system may have this promise, and none with a compare-and-set.
+    """
     broken = {result.checker for result in results if result.anomalies}
     if not (broken and broken <= _REPLACED and record.plan and record.plan.spec.client):
         return False

@@ -40,9 +40,10 @@ def question_of_violation(doubts: Iterable[Doubt], otherwise: Otherwise) -> str:
 
 
 def _question(doubts: Iterable[Doubt], head: Callable[[Doubt], str]) -> str:
-    """``head`` begins the sentence about a doubt. It is empty if the doubt changes nothing.
+    """Describes each assumption that decides the verdict, with its advice. Empty if none does.
 
-    The last option confirms all these assumptions, so the next check has a verdict.
+    ``head`` returns the first words about a doubt, or an empty text if the doubt changes nothing.
+    The last sentence has one option that confirms all assumptions, so the next check has a verdict.
     """
     sentences: list[str] = []
     confirming: dict[str, str] = {}
@@ -50,12 +51,14 @@ def _question(doubts: Iterable[Doubt], head: Callable[[Doubt], str]) -> str:
         names = doubt.confirmed_by or {}
         # A doubt about several names together adds nothing if one of them decides alone.
         is_covered = len(names) > 1 and not confirming.keys().isdisjoint(names)
-        if is_covered or doubt.advice in sentences or not (words := head(doubt)):
+        if is_covered or doubt.advice in sentences:
             continue
-        sentences += (
-            f"{'It also assumes that' if sentences else words} {doubt.assumption}.",
-            doubt.advice,
-        )
+        beginning = head(doubt)
+        if not beginning:
+            continue
+        if sentences:
+            beginning = "It also assumes that"
+        sentences += (f"{beginning} {doubt.assumption}.", doubt.advice)
         if doubt.confirmed_by is None:
             break
         confirming |= doubt.confirmed_by

@@ -58,6 +58,7 @@ def with_unclear_refusals(judged: Judged, check: Check) -> Judged:
 
 
 def _with_silent_refusals(judged: Judged, model: str, check: Check) -> Judged:
+    """Adds a warning if the refusals without an error would be a violation as comparisons."""
     observing = _with_option(model, "failed_cas=observed")
     if check(observing) is not RunOutcome.BROKEN:
         return judged
@@ -85,6 +86,7 @@ def _errors(history: History) -> list[str | None]:
 
 
 def _is_unclear(error: str, history: History) -> bool:
+    """Whether the error of a refused ``cas`` may or may not report a failed comparison."""
     if error == MISMATCH:
         return False
     reason = reason_of(error)

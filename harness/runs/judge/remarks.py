@@ -33,29 +33,39 @@ _EXCEPTION = re.compile(r"\w*(Error|Exception): ")
 
 
 def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...]:
-    """Sentences about lost files, the longest outage, and replicas that differ."""
-    found = lost_files(record, worst[1]) if (worst := gravest(results)) else []
-    found += [str(it.figures.get(REMARK, "")) for it in results]
-    anomalies = [it for result in results for it in result.anomalies]
-    if all(it.kind not in (findings.DIVERGED, findings.MISSING) for it in anomalies):
+    """Collects the sentences that follow the verdict of a run, each once."""
+    found: list[str] = []
+    if worst := gravest(results):
+        _, worst_anomaly = worst
+        found += lost_files(record, worst_anomaly)
+    found += [str(one.figures.get(REMARK, "")) for one in results]
+    anomalies = [one for result in results for one in result.anomalies]
+    if all(one.kind not in (findings.DIVERGED, findings.MISSING) for one in anomalies):
         found.append(difference_words(final_differences(record.history.operations, SECOND)))
-    if not anomalies and any(it.checker in (INVARIANTS, MODEL) for it in results):
+    if not anomalies and any(one.checker in (INVARIANTS, MODEL) for one in results):
         found += _commonest_failure(record)
-    elif record.plan and record.plan.spec.client + record.plan.spec.embedded:
+    elif record.plan and (record.plan.spec.client or record.plan.spec.embedded):
         found += _early_exception(record)
     found += unchecked_kinds(record)
     found += low_rate(record)
     found += _documented_weakness(record, results)
     found += repeated_delivery(results)
     found += quorum_remarks(record, results)
-    found += [simulated_fix(record.plan)] if record.plan else []
-    for tally in tallies_of(record.faults) if not anomalies else ():
+    if record.plan:
+        found.append(simulated_fix(record.plan))
+    if not anomalies:
+        found += _about_walks(record)
+    watched = watch_words(record.faults, broken=bool(anomalies))
+    about_copies = copies_remark(record, broken=bool(anomalies))
+    sentences = (about_copies, *watched, *found, *_hidden_reports(record))
+    return tuple(dict.fromkeys(filter(None, sentences)))
+
+
+def _about_walks(record: RunRecord) -> Iterator[str]:
+    for tally in tallies_of(record.faults):
         clauses = [*starmap(broken_method, tally.broken_methods.items())]
         clauses.append(slow_elections(tally))
-        found += (f"In the walk, {words}." for words in clauses if words)
-    watched = watch_words(record.faults, broken=bool(anomalies))
-    count = copies_remark(record, broken=bool(anomalies))
-    return tuple(dict.fromkeys(filter(None, (count, *watched, *found, *_hidden_reports(record)))))
+        yield from (f"In the walk, {words}." for words in clauses if words)
 
 
 def repeated_delivery(results: Sequence[CheckResult]) -> tuple[str, ...]:
@@ -71,7 +81,10 @@ def repeated_delivery(results: Sequence[CheckResult]) -> tuple[str, ...]:
 
 
 def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> Iterator[str]:
-    """In MySQL and its relatives, repeatable read is weaker than Adya's level of that name."""
+    """Suggests a weaker promise, if the database may document the violation at repeatable read.
+
+    In MySQL and its relatives, repeatable read is weaker than Adya's level of that name.
+    """
     spec = record.plan.spec if record.plan else None
     if not (spec and spec.sql and spec.isolation == REPEATABLE_READ):
         return
@@ -99,12 +112,15 @@ def _commonest_failure(record: RunRecord) -> Iterator[str]:
 
 
 def _early_exception(record: RunRecord) -> Iterator[str]:
-    """An exception without a fault is a bug of the client or the system, but proves no loss."""
-    disturbed_ns = min((fault.asked_ns for fault in record.faults), default=inf)
+    """Yields a sentence about the most frequent exception before the first fault, if any.
+
+    Such an exception is a bug of the client or the system, but proves no loss.
+    """
+    first_fault_ns = min((fault.asked_ns for fault in record.faults), default=inf)
     errors = [
         call.error
         for call in record.history.operations
-        if call.error and _EXCEPTION.match(call.error) and (call.end or inf) < disturbed_ns
+        if call.error and _EXCEPTION.match(call.error) and (call.end or inf) < first_fault_ns
     ]
     for kind, count in Counter(error.partition(":")[0] for error in errors).most_common(1):
         example = next(error for error in errors if error.startswith(kind)).partition("\n")[0]

@@ -115,7 +115,8 @@ def run_checks(
         except Exception as error:
             if is_strict():
                 raise
-            failure, words = error, f"the check has a bug: {with_place(error):.200}"
+            failure = error
+            words = f"the check has a bug: {with_place(error):.200}"
             results.append(CheckResult(checker.name, Verdict.UNKNOWN, words))
             observer(results[-1])
         else:
@@ -156,7 +157,8 @@ def judged_history(
     model_given: bool,
 ) -> Judged:
     """The verdict on a recorded history, from the result of :func:`run_timed`."""
-    history, (results, check_ms, explain_ms) = recorded.history, timed
+    history = recorded.history
+    results, check_ms, explain_ms = timed
     decisive, _ = gravest(results) or (results[0], None)
     ending = ending_of_history(history, decisive, model_given=model_given)
     record = RunRecord(

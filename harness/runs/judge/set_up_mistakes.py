@@ -26,9 +26,13 @@ EARLIER_RUNS = 3
 
 def unless_set_up_is_wrong(record: RunRecord) -> RunRecord:
     """The record with the mistake as its ending, if one explains its most severe violation."""
-    if not (record.plan and not record.plan.simulated and (worst := gravest(record.results))):
+    if record.plan is None or record.plan.simulated:
         return record
-    cause = record.extras.attempt("check of the set-up", lambda: _mistake(record, worst[1]), None)
+    worst = gravest(record.results)
+    if worst is None:
+        return record
+    _, anomaly = worst
+    cause = record.extras.attempt("check of the set-up", lambda: _mistake(record, anomaly), None)
     if cause is None:
         return record
     words = " ".join(cause.evidence)
@@ -38,6 +42,7 @@ def unless_set_up_is_wrong(record: RunRecord) -> RunRecord:
 
 
 def _mistake(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """The mistake in the set-up that explains a violation. None if there is none."""
     assert record.plan
     if cause := _hidden_error(record, anomaly):
         return cause
@@ -51,7 +56,7 @@ def _mistake(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 
 def _hidden_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """The violation rests on a method that has answered for a node which could not answer."""
+    """Finds a method in the violation that has answered although its node could not answer."""
     functions = {call.call.f for call in named_by(record, anomaly)}
     for fault in record.faults:
         methods = fault.took_effect.figures.get(MADE_UP)

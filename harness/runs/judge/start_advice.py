@@ -49,6 +49,9 @@ def _in_users_home(log: str, homes: Iterable[Path]) -> str:
     """A path that the log names in the node's home, and that exists in the user's."""
     starts = "|".join(re.escape(str(home)) for home in (*homes, "~", "$HOME"))
     paths: list[str] = re.findall(rf"(?<![\w/])(?:{starts})/(?!data\b)(\.?\w[\w./@+-]*\w)", log)
-    own = os.environ.get("HOME")
-    # Path.exists raises an error for a name that is too long.
-    return next((path for path in paths if own and os.path.exists(f"{own}/{path}")), "")  # noqa: PTH110
+    users_home = os.environ.get("HOME")
+    for path in paths:
+        # Path.exists raises an error for a name that is too long.
+        if users_home and os.path.exists(f"{users_home}/{path}"):  # noqa: PTH110
+            return path
+    return ""

@@ -32,12 +32,12 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
     Raises:
         UsageError: a check is unknown, or does not fit the choices.
     """
-    lacking: UsageError | None = None
+    plugin_error: UsageError | None = None
     try:
         if record.plan is not None:
             with_plugins(record.plan.spec)
     except UsageError as error:  # matters only if one of its checks is needed
-        lacking = error
+        plugin_error = error
     evidence = load_evidence(path, record)
     if choices.model is not None:
         check_name(choices.model)
@@ -54,11 +54,13 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
             names = checks_for_promise(choices.promise, names)
             record = replace(record, noticed=None)
         checkers = [
-            replace(it, engine=choices.engine) if isinstance(it, LinearizabilityCheck) else it
-            for it in map(plugins.checker, names)
+            replace(check, engine=choices.engine)
+            if isinstance(check, LinearizabilityCheck)
+            else check
+            for check in map(plugins.checker, names)
         ]
     except UsageError as error:
-        raise UsageError(f"{path}: {lacking or error}") from error
+        raise UsageError(f"{path}: {plugin_error or error}") from error
     checkers += unplanned(names, evidence)
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
     if load_meta(path).sizes is None:  # Older versions judged the servers during the run.
@@ -85,8 +87,12 @@ def _application(path: Path, record: RunRecord) -> Application | None:
     app = plugins.application(record.plan.spec.workload) if record.plan else None
     if app is None:
         return None
-    now = {(it.name, it.changes, *it.parameters) for it in app.functions()}
-    for it in load_meta(path).functions:
-        if (it.name, it.changes, *it.parameters) not in now:
-            raise UsageError(f"{it.name} was removed or declared differently. Make a new run.")
+    declared = {
+        (function.name, function.changes, *function.parameters) for function in app.functions()
+    }
+    for function in load_meta(path).functions:
+        if (function.name, function.changes, *function.parameters) not in declared:
+            raise UsageError(
+                f"{function.name} was removed or declared differently. Make a new run."
+            )
     return app

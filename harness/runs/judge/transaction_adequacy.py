@@ -23,23 +23,25 @@ MIN_COMMITTED = 100
 
 def doubt(record: RunRecord) -> str:
     """A message that too few transactions committed, or that none saw another one. Else empty."""
-    transactions = of_form(record.history.operations, lambda it: it.call.f == TXN)
-    writers = of_form(transactions, lambda it: bool(changed_keys(it.call)))
-    others = of_form(writers, lambda it: it.outcome is not Outcome.OK)
-    committed = len(writers) - len(others)
+    transactions = of_form(record.history.operations, lambda op: op.call.f == TXN)
+    writers = of_form(transactions, lambda op: bool(changed_keys(op.call)))
+    uncommitted = of_form(writers, lambda op: op.outcome is not Outcome.OK)
+    committed = len(writers) - len(uncommitted)
     if committed < MIN_COMMITTED_SHARE * len(writers):
-        errors = Counter(it.error for it in others)
+        errors = Counter(op.error for op in uncommitted)
         ((error, count),) = errors.most_common(1)
         return (
             f"only {committed:,} of {len(writers):,} transactions that write committed "
             f"({count:,} × {error})"
         )
-    readers = of_form(transactions, lambda it: any(f in READING for f, _, _ in steps_of(it.call)))
+    readers = of_form(transactions, lambda op: any(f in READING for f, _, _ in steps_of(op.call)))
     # Final reads see no concurrent transactions. They suffice only if no other reads were planned.
-    load = [] if record.plan and record.plan.script else of_form(readers, lambda it: not it.final)
-    if writers and not any(map(_saw_another, load or readers)):
-        return f"no read {'of the load ' if load else ''}saw a write of another transaction"
-    done = len(of_form(transactions, lambda it: it.outcome is Outcome.OK and not it.final))
+    load_readers = (
+        [] if record.plan and record.plan.script else of_form(readers, lambda op: not op.final)
+    )
+    if writers and not any(map(_saw_another, load_readers or readers)):
+        return f"no read {'of the load ' if load_readers else ''}saw a write of another transaction"
+    done = len(of_form(transactions, lambda op: op.outcome is Outcome.OK and not op.final))
     if transactions and done < MIN_COMMITTED and (record.plan is None or record.plan.follows):
         return f"only {done} transactions of the load committed, fewer than {MIN_COMMITTED}"
     return ""
@@ -47,12 +49,15 @@ def doubt(record: RunRecord) -> str:
 
 def _saw_another(transaction: Operation) -> bool:
     """Whether a transaction committed, and read a value that it had not written itself."""
-    own: set[tuple[Value, Value]] = set()
-    for f, key, value in as_steps(transaction.result) if transaction.outcome is Outcome.OK else ():
+    if transaction.outcome is not Outcome.OK:
+        return False
+    own_writes: set[tuple[Value, Value]] = set()
+    for f, key, value in as_steps(transaction.result):
         if f not in READING:
-            own.add((key, value))
+            own_writes.add((key, value))
         elif value is not None:
             items = value if isinstance(value, tuple) else (value,)
-            if not own.issuperset(items if f == SELECT else ((key, it) for it in items)):
+            pairs_read = items if f == SELECT else ((key, item) for item in items)
+            if not own_writes.issuperset(pairs_read):
                 return True
     return False

@@ -49,22 +49,25 @@ def judge_transactions(
         judge = partial(judge_transactions, path, recorded, as_one_object=as_one_object)
         return _between(choices.promise, lambda level: judge(replace(choices, promise=level)))
     history = replace(recorded.history, operations=with_empty_reads(recorded.history.operations))
-    given = choices.model or recorded.header.model
-    model = model_of(samples(history.operations), given)
-    timed = not (history.sessions_only or history.completions_only)
+    given_model = choices.model or recorded.header.model
+    model = model_of(samples(history.operations), given_model)
+    has_real_time = not (history.sessions_only or history.completions_only)
     # Few databases promise more than serializable. Registers have the default of single objects.
-    promise = choices.promise or (LINEARIZABLE if model == RW_REGISTER and timed else SERIALIZABLE)
-    registers = model == RW_REGISTER and timed and {*history.called()} == {TXN}
-    searchable = registers and given is None and promise in LEVELS
+    promise = choices.promise or (
+        LINEARIZABLE if model == RW_REGISTER and has_real_time else SERIALIZABLE
+    )
+    are_timed_registers = model == RW_REGISTER and has_real_time and {*history.called()} == {TXN}
+    searchable = are_timed_registers and given_model is None and promise in LEVELS
     if searchable and (promise != LINEARIZABLE or not _begins_empty(recorded)):
         return as_one_object(choices)
     level = level_of_transactions(promise)
     if model == LIST_APPEND:
         require_lists(history.operations)
 
-    searched_model = given if given in (None, WITH_OLD_DATA) else "multi-register"
+    searched_model = given_model if given_model in (None, WITH_OLD_DATA) else "multi-register"
 
     def searched(*decisive: RunOutcome) -> Judged | None:
+        """The verdict of the search, if its outcome is among ``decisive``. Otherwise None."""
         with suppress(UsageError):
             strict = replace(choices, promise=LINEARIZABLE, model=searched_model)
             if (other := as_one_object(strict)).outcome in decisive:
@@ -83,12 +86,14 @@ def judge_transactions(
         if searchable:
             return as_one_object(choices)
         raise
-    garbage = GARBAGE_READ in judged.record.results[0].figures
-    if searchable and garbage and (passed := searched(RunOutcome.PASSED)):
+    has_garbage_read = GARBAGE_READ in judged.record.results[0].figures
+    if searchable and has_garbage_read and (passed := searched(RunOutcome.PASSED)):
         return passed
-    if given in (None, WITH_OLD_DATA):
-        judged = _with_initial_rows(judged, judged_as, level, has_old_data=given is not None)
-    if registers and judged.record.results[0].limit is not None:
+    if given_model in (None, WITH_OLD_DATA):
+        judged = _with_initial_rows(judged, judged_as, level, has_old_data=given_model is not None)
+    has_reached_limit = judged.record.results[0].limit is not None
+    if are_timed_registers and has_reached_limit:
+        # A violation of linearizability says nothing about a weaker level.
         broken = [RunOutcome.BROKEN] if level == STRICT_SERIALIZABLE else []
         return searched(RunOutcome.PASSED, *broken) or judged
     return judged

@@ -81,30 +81,32 @@ def _naming_simulation(ended: Ending, record: RunRecord) -> Ending:
 def _outcome(
     record: RunRecord, results: Sequence[CheckResult], trouble: BaseException | None
 ) -> Ending:
-    found = adequacy(record)
+    """Decides the outcome and the headline, in the order that :func:`ending` describes."""
+    tested = adequacy(record)
     unjudged = (str(result.figures[UNJUDGED]) for result in results if UNJUDGED in result.figures)
-    found = replace(found, reasons=(*found.reasons, *unjudged))
+    tested = replace(tested, reasons=(*tested.reasons, *unjudged))
     name = record.plan.spec.subject(record.plan.spec.target) if record.plan else "The system"
-    bad = [result for result in results if result.verdict is Verdict.INVALID]
-    found_besides = _adequacy_besides(record, results, found) if bad else found
-    is_search = bad and (record.crash or any(one.checker == CRASH_STATES for one in results))
+    violated = [result for result in results if result.verdict is Verdict.INVALID]
+    tested_if_accepted = _adequacy_besides(record, results, tested) if violated else tested
+    is_search = violated and (record.crash or any(one.checker == CRASH_STATES for one in results))
     # The folder of a search has only the life that failed, which may have ended at any step.
-    doubts = _doubts(record, bad if is_search else results, found_besides)
-    failure = _failure(replace(record, faults=()) if is_search else record, trouble, found)
-    failure = failure or (None if bad else _contradiction(record, results, found))
-    outcome = decide(violations=bad, doubts=doubts, gaps=found.reasons)
+    doubts = _doubts(record, violated if is_search else results, tested_if_accepted)
+    failure = _failure(replace(record, faults=()) if is_search else record, trouble, tested)
+    if not failure and not violated:
+        failure = _contradiction(record, results, tested)
+    outcome = decide(violations=violated, doubts=doubts, gaps=tested.reasons)
     if failure and outcome is not RunOutcome.BROKEN:
         return replace(failure, doubts=tuple(one for one in doubts if one.kind != Sign.NO_VERDICT))
     if outcome is RunOutcome.PASSED:
-        return Ending.of(outcome, _passed(name, record, results, found), found)
-    otherwise = failure or _with_gaps(found_besides)
+        return Ending.of(outcome, _passed(name, record, results, tested), tested)
+    obstacle = failure or _with_gaps(tested_if_accepted)
     if outcome is RunOutcome.INCONCLUSIVE:
-        assert otherwise
-        return otherwise
+        assert obstacle
+        return obstacle
     words = str(doubts[0]) if doubts else ""
-    if bad:
-        words = headline(name, bad, record.history, tried_loss=restarted_all(record))
-    return _with_otherwise(replace(Ending.of(outcome, words, found), doubts=doubts), otherwise)
+    if violated:
+        words = headline(name, violated, record.history, tried_loss=restarted_all(record))
+    return _with_otherwise(replace(Ending.of(outcome, words, tested), doubts=doubts), obstacle)
 
 
 def _doubts(
@@ -112,31 +114,37 @@ def _doubts(
 ) -> tuple[Doubt, ...]:
     """The doubts of the checks, and one for each check that has no verdict.
 
-    A check may lack its verdict only because the run has tested too little.
+    The latter are left out if the run has tested too little, which may be their only reason.
     """
     doubts = [doubt for result in results for doubt in result.doubts]
     if any(Harm.of(one.kind) is Harm.LOST for result in results for one in result.anomalies):
         doubts = [doubt for doubt in doubts if doubt.kind != Sign.FEW_COPIES]
-    lacking = {} if results else {"": "No check ran"}
+    without_verdict = {} if results else {"": "No check ran"}
     for result in results:
         if result.verdict is Verdict.UNKNOWN and not result.doubts:
-            lacking[result.checker] = f"{result.checker}: {result.reason}"
+            without_verdict[result.checker] = f"{result.checker}: {result.reason}"
         elif result.anomalies and result.limit:  # It may have missed other violations.
-            lacking[result.checker] = f"{result.checker}: gave up after {result.limit}"
-    of_rules = any(result.checker in (INVARIANTS, MODEL) for result in results)
-    if record.noticed and of_rules and worst(one.verdict for one in results) < Verdict.INVALID:
-        lacking[MODEL] = (
+            without_verdict[result.checker] = f"{result.checker}: gave up after {result.limit}"
+    checks_application = any(result.checker in (INVARIANTS, MODEL) for result in results)
+    if (
+        record.noticed
+        and checks_application
+        and worst(one.verdict for one in results) < Verdict.INVALID
+    ):
+        without_verdict[MODEL] = (
             "An invariant or the model judged an answer differently during and after the load"
         )
-    for check, words in () if found.reasons else lacking.items():
-        sentence = f"{words.removesuffix('.')}."
-        doubts.append(Doubt(Sign.NO_VERDICT, sentence, "", detail=check))
+    if not found.reasons:
+        for check, words in without_verdict.items():
+            sentence = f"{words.removesuffix('.')}."
+            doubts.append(Doubt(Sign.NO_VERDICT, sentence, "", detail=check))
     return tuple(sorted(doubts, key=lambda doubt: [*Sign].index(doubt.kind)))
 
 
 def _contradiction(
     record: RunRecord, results: Sequence[CheckResult], found: Adequacy
 ) -> Ending | None:
+    """The ending if the live check saw a violation that the final check denies. Otherwise None."""
     searches = (result for result in results if result.checker in (LINEARIZABLE, *ISOLATION_LEVELS))
     if not (record.noticed and any(result.verdict is Verdict.VALID for result in searches)):
         return None
@@ -148,15 +156,21 @@ def _contradiction(
 
 
 def _passed(name: str, record: RunRecord, results: Sequence[CheckResult], found: Adequacy) -> str:
-    for search in (result for result in results if result.checker == CRASH_STATES):
-        return f"{name} kept every promise that was checked. The search {search.reason}"
+    """The headline of a run that has passed, with what it has tested."""
+    for result in results:
+        if result.checker == CRASH_STATES:
+            return f"{name} kept every promise that was checked. The search {result.reason}"
     words = _tested(name, record, found)
     if situations := tried_situations(record.faults):
         words += f" The walk tried {counted(situations, 'situation')}."
     for kind, visits in visits_of(record.ordinary_faults).items():
-        words += f" The faults hit {len(+visits):,} of {counted(len(visits), kind)}."
-    hidden = (result.figures.get(HIDDEN) for result in results)
-    return words + "".join(f" {hidden_words(it)}." for it in hidden if it and isinstance(it, int))
+        hit = +visits  # The plus keeps only the positive counts.
+        words += f" The faults hit {len(hit):,} of {counted(len(visits), kind)}."
+    for result in results:
+        hidden = result.figures.get(HIDDEN)
+        if hidden and isinstance(hidden, int):
+            words += f" {hidden_words(hidden)}."
+    return words
 
 
 def _failure(record: RunRecord, trouble: BaseException | None, found: Adequacy) -> Ending | None:
@@ -199,6 +213,7 @@ def _adequacy_besides(
 
 
 def _with_otherwise(broken: Ending, obstacle: Ending | None) -> Ending:
+    """Notes in an ending how the run would have ended without its violations and doubts."""
     if obstacle is None:
         return replace(broken, otherwise=ExitCode.VALID)
     is_interrupted = obstacle.outcome is RunOutcome.INTERRUPTED
@@ -213,10 +228,14 @@ def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:
     """
     new, stored = ending(record, results), record.ending
     if new.outcome is RunOutcome.BROKEN:
-        before = RunOutcome.of(stored.otherwise or stored.exit_code)
-        if before not in (RunOutcome.INTERRUPTED, *FAILED_TO_RUN):
+        without_violations = RunOutcome.of(stored.otherwise or stored.exit_code)
+        if without_violations not in (RunOutcome.INTERRUPTED, *FAILED_TO_RUN):
             return new
-        code = before.exit_code if before in FAILED_TO_RUN else ExitCode.UNKNOWN
+        code = (
+            without_violations.exit_code
+            if without_violations in FAILED_TO_RUN
+            else ExitCode.UNKNOWN
+        )
         sentence = stored.otherwise_sentence or stored.sentence
         return replace(new, otherwise=code, otherwise_sentence=sentence)
     if stored.outcome is RunOutcome.INTERRUPTED:
@@ -297,11 +316,11 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
     if result.limit is not None:
         return Ending.of(RunOutcome.UNDECIDED, capitalized(result.reason))
     ok, failed, _ = history.outcomes()
-    missing = result.reason if ok else nothing_succeeded(len(history))
-    legal = ok or (model_given and failed == len(history))
-    if result.verdict is Verdict.UNKNOWN or not legal:
-        words = f"The history shows {'too little' if ok else 'nothing'}: {missing}"
-        return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
+    reason = result.reason if ok else nothing_succeeded(len(history))
+    can_pass = ok or (model_given and failed == len(history))
+    if result.verdict is Verdict.UNKNOWN or not can_pass:
+        words = f"The history shows {'too little' if ok else 'nothing'}: {reason}"
+        return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((reason,)))
     doubt = nothing_compared(samples(history.operations)) if ok else "all of them were refused"
     words = f"{result.reason}, but {doubt}" if doubt else result.reason
     passed = Ending.of(RunOutcome.PASSED, capitalized(words))
@@ -321,8 +340,10 @@ def of_seeds(runs: Iterable[RunSummary], *, unrepeatable: bool, interrupted: boo
     harness.
     """
     codes = [_of_generated(run) for run in runs]
-    codes += [ExitCode.INTERNAL] if unrepeatable else []
-    codes += [ExitCode.INTERRUPTED] if interrupted else []
+    if unrepeatable:
+        codes.append(ExitCode.INTERNAL)
+    if interrupted:
+        codes.append(ExitCode.INTERRUPTED)
     return worst_exit(codes)
 
 
