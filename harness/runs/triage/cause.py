@@ -23,16 +23,20 @@ T = TypeVar("T")
 
 
 def name_cause(record: RunRecord, context: Context) -> RunRecord:
-    """A stored cause is kept. If the search fails, the record says so, and the verdict stands."""
+    """Adds the likely cause of the most severe violation to the record.
+
+    A stored cause is kept. If the search fails, the record says so, and the verdict stands.
+    """
     if not (worst := gravest(record.results)):
         return record
+    _, anomaly = worst
     record = led_by_worst(record)
     diagnosis = own_diagnosis(record)
     # The cause gives the id, so a limit of time would let the machine's load decide the exit code.
     may_be_accepted = bool(record.plan and context.accepted.concerns(record.plan.spec))
     cause = record.ending.cause or record.extras.attempt(
         "likely cause",
-        lambda: cause_of(record, worst[1], context, diagnosis),
+        lambda: cause_of(record, anomaly, context, diagnosis),
         diagnosed(record, diagnosis) if diagnosis else None,
         budgeted=not may_be_accepted,
     )
@@ -42,7 +46,10 @@ def name_cause(record: RunRecord, context: Context) -> RunRecord:
 def cause_of(
     record: RunRecord, anomaly: Anomaly, context: Context, diagnosis: Diagnosis | None = None
 ) -> Cause:
-    """A replay that repeats a violation without evidence has the cause of its original."""
+    """Finds the likely cause of a violation.
+
+    A replay that repeats a violation without evidence has the cause of its original.
+    """
     rows: list[Row] = []
     if record.plan and not record.plan.simulated:
         rows.append(Row(Basis.TESTED, _separate_nodes))

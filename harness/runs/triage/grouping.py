@@ -28,14 +28,15 @@ def group_violations(record: RunRecord, context: Context) -> tuple[Finding, ...]
     """The findings of a run, and the further ones of a search, the worst new one first."""
     if not (worst := gravest(record.results)):
         return ()
-    shown = Representative(worst[1], record.ending.cause or Cause())
+    _, worst_anomaly = worst
+    shown = Representative(worst_anomaly, record.ending.cause or Cause())
     named = _of_run(record, shown, own_diagnosis(record), context)
     for crash in listed_crashes(record.results):
         if crash.folder:
             named += _of_folder(record, crash, context)
     findings = _one_for_each_test([one.finding for one in named])
-    shared = without_secrets(tuple(map(titled, findings)), record)
-    named = [replace(one, finding=finding) for one, finding in zip(named, shared, strict=True)]
+    redacted = without_secrets(tuple(map(titled, findings)), record)
+    named = [replace(one, finding=finding) for one, finding in zip(named, redacted, strict=True)]
     # The user's file must cover each consequence, so they join their origins only afterwards.
     return _with_remarks(_each_id_once(_judged(named, context)), record)
 
@@ -69,18 +70,18 @@ def _beside(record: RunRecord, shown: Representative, earlier: Sequence[Named]) 
     assert record.plan
     finding = finding_of(record, shown, sentence_of(record, shown.anomaly))
     origin = None if shown.origin is None else earlier[shown.origin]
-    twins = [one.finding for one in earlier if one.finding.id == finding.id]
-    has_new_effect = all(_effect(twin) != _effect(finding) for twin in twins)
+    with_same_id = [one.finding for one in earlier if one.finding.id == finding.id]
+    has_new_effect = all(_effect(other) != _effect(finding) for other in with_same_id)
     if origin and not origin.finding.is_tested:
         finding = as_consequence(finding, origin.finding)
-    elif twins and (shown.rule or has_new_effect):
+    elif with_same_id and (shown.rule or has_new_effect):
         finding = told_apart(finding, shown, system_of(record.plan.spec))
     witness = replace(finding.witness, is_most_severe=False, is_beside=True)
     return Named(replace(finding, witness=witness), record, shown.anomaly, origin=origin)
 
 
 def _effect(finding: Finding) -> tuple[str, str]:
-    """The kind of harm, and the application's rule, if there is one. Or else the exit message."""
+    """What tells findings with one id apart: harm and detail, or for an exit only the detail."""
     seen = finding.first
     harm = "" if seen.exit_message else harm_name(finding.symptom)
     return harm, seen.detail
@@ -108,12 +109,17 @@ def in_folder(finding: Finding, folder: str) -> Finding:
 
 
 def _one_for_each_test(findings: list[Finding]) -> list[Finding]:
-    """Where the messages and the tested causes of a search disagree, the causes decide."""
-    pairs = {(one.id, one.tested_id) for one in findings if one.tested_id}
-    causes_of_id = Counter(name for name, _ in pairs)
-    ids_of_cause = Counter(cause for _, cause in pairs)
-    unclear = {cause for name, cause in pairs if causes_of_id[name] > 1 or ids_of_cause[cause] > 1}
-    return [renamed(one, one.tested_id) if one.tested_id in unclear else one for one in findings]
+    """Renames findings after their tested causes, where ids and causes do not match one to one."""
+    pairs = {(finding.id, finding.tested_id) for finding in findings if finding.tested_id}
+    causes_per_id = Counter(name for name, _ in pairs)
+    ids_per_cause = Counter(cause for _, cause in pairs)
+    unclear = {
+        cause for name, cause in pairs if causes_per_id[name] > 1 or ids_per_cause[cause] > 1
+    }
+    return [
+        renamed(finding, finding.tested_id) if finding.tested_id in unclear else finding
+        for finding in findings
+    ]
 
 
 def _judged(named: Sequence[Named], context: Context) -> list[Finding]:
@@ -149,8 +155,8 @@ def _joined(first: Finding, later: Finding) -> Finding:
 
 def _with_remarks(findings: tuple[Finding, ...], record: RunRecord) -> tuple[Finding, ...]:
     """If a run has several findings, each takes the remarks that are only about its violation."""
-    here = [one for one in findings if one.witness.check and not one.witness.folder]
-    if not any(one.witness.is_beside for one in here):
+    of_this_run = [one for one in findings if one.witness.check and not one.witness.folder]
+    if not any(one.witness.is_beside for one in of_this_run):
         return findings
 
     def with_remarks(finding: Finding) -> Finding:
@@ -159,4 +165,4 @@ def _with_remarks(findings: tuple[Finding, ...], record: RunRecord) -> tuple[Fin
         remarks = without_secrets(tuple(lost_files(record, shown[1])), record)
         return replace(finding, witness=replace(finding.witness, remarks=remarks))
 
-    return tuple(with_remarks(one) if one in here else one for one in findings)
+    return tuple(with_remarks(one) if one in of_this_run else one for one in findings)

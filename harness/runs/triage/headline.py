@@ -26,11 +26,17 @@ def led_by_new(ending: Ending) -> Ending:
 
 
 def _worst_new(ending: Ending) -> Finding | None:
-    """A finding in another folder has its evidence there, so it cannot lead."""
+    """The worst finding that is not accepted, if any.
+
+    A finding in another folder has its evidence there, so it cannot lead.
+    """
     if ending.own and not ending.own.accepted:
         return ending.own
-    here = (one for one in ending.findings if one.witness.check and not one.witness.folder)
-    return next((one for one in here if not one.accepted), None)
+    for finding in ending.findings:
+        is_of_this_run = finding.witness.check and not finding.witness.folder
+        if is_of_this_run and not finding.accepted:
+            return finding
+    return None
 
 
 def led_by_worst(record: RunRecord) -> RunRecord:

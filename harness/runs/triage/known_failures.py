@@ -24,7 +24,7 @@ from harness.suite_results.accepted import Accepted, AcceptedEntry
 
 
 def known_failures(plan: Plan, accepted: Accepted) -> KnownFailures | None:
-    """None if no entry names the message of a failed start."""
+    """What a run needs to recognise accepted failed starts. None if no entry names one."""
     entries = [entry for entry in accepted.of_system(plan.spec) if entry.failed_starts]
     if not entries:
         return None
@@ -35,11 +35,17 @@ def known_failures(plan: Plan, accepted: Accepted) -> KnownFailures | None:
 def _accepted_symptom(
     plan: Plan, entries: Sequence[AcceptedEntry], anomaly: Anomaly, faults: Sequence[FaultRecord]
 ) -> str:
-    """A fault that is still in force has not proven its effect yet, so each one counts."""
-    names = {one.kind for one in ordinary_faults(faults) if one.began_ns is not None}
-    seen = sighting_in(plan, names, anomaly, EXITS)
+    """The symptom of a failed start if an entry accepts it. Otherwise empty.
+
+    Each fault that has begun counts, because one that is still in force has no proof yet.
+    """
+    begun = {fault.kind for fault in ordinary_faults(faults) if fault.began_ns is not None}
+    seen = sighting_in(plan, begun, anomaly, EXITS)
+    if not seen.exit_message:
+        return ""
     finding = Finding("", "", Harm.NO_SERVICE)
-    limited = (replace(entry, symptoms=entry.failed_starts) for entry in entries)
-    limited = (with_symptom(entry, anomaly, seen.symptom) for entry in limited)
-    is_accepted = seen.exit_message and not all(entry.misses(finding, seen) for entry in limited)
-    return seen.symptom if is_accepted else ""
+    for entry in entries:
+        of_starts = replace(entry, symptoms=entry.failed_starts)
+        if not with_symptom(of_starts, anomaly, seen.symptom).misses(finding, seen):
+            return seen.symptom
+    return ""

@@ -59,20 +59,20 @@ class Representative:
 
 def separate(record: RunRecord, worst: Representative, context: Context) -> list[Representative]:
     """The most severe violation, each further broken rule, and what these do not imply."""
-    parts = [worst]
-    of_logs = None
+    representatives = [worst]
+    cause_of_logs = None
     if record.traces:
-        parts, of_logs = _of_rules(record, worst)
+        representatives, cause_of_logs = _of_rules(record, worst)
 
     def with_cause(anomaly: Anomaly) -> Representative:
         if record.traces and worst.cause.id:
-            return _traced(record, anomaly, worst.cause, of_logs, context)
+            return _traced(record, anomaly, worst.cause, cause_of_logs, context)
         return Representative(anomaly, cause_of(record, anomaly, context))
 
-    taken = {id(part.anomaly) for part in parts}
+    taken = {id(known.anomaly) for known in representatives}
     others = [with_cause(anomaly) for anomaly in _examined(record) if id(anomaly) not in taken]
     others.sort(key=lambda other: (gravity(other.anomaly.kind), not other.cause.id))
-    return _with_unexplained(record, parts, others)
+    return _with_unexplained(record, representatives, others)
 
 
 def _with_unexplained(
@@ -94,6 +94,7 @@ def _with_unexplained(
 
 
 def _examined(record: RunRecord) -> Iterator[Anomaly]:
+    """Yields the violations whose causes are compared (see :data:`EXAMINED`)."""
     alike = defaultdict[str, list[Anomaly]](list)
     for result in record.results:
         for anomaly in result.anomalies:
@@ -102,8 +103,10 @@ def _examined(record: RunRecord) -> Iterator[Anomaly]:
         if is_bare and result.checker != CRASH_STATES:
             yield Anomaly(result.checker, result.reason)
     for anomalies in alike.values():
-        yield from anomalies[:EXAMINED]
-        if (earliest := min(anomalies, key=lambda one: one.at_ns or 0)) not in anomalies[:EXAMINED]:
+        first = anomalies[:EXAMINED]
+        yield from first
+        earliest = min(anomalies, key=lambda anomaly: anomaly.at_ns or 0)
+        if earliest not in first:
             yield earliest
 
 
@@ -111,18 +114,18 @@ def _of_rules(
     record: RunRecord, worst: Representative
 ) -> tuple[list[Representative], Cause | None]:
     """A violation for each mistake in the traces, and the cause of wrong logs, if any."""
-    found = trace_rules().broken_rules(record)
-    name = worst.cause.id
-    with_cause = [one for one in found if one.cause.id == name]
-    leading_to_cause = [one for one in found if name in one.leads_to]
-    own = next(iter(with_cause + leading_to_cause), None)
-    parts = [replace(worst, rule=own.rule if own else "")]
-    others = [one for one in found if one is not own]
-    for one in others:
-        parts.append(Representative(_shown_by(record, one), one.cause, one.rule))
-    if own is None or own.is_of_logs:
+    broken_rules = trace_rules().broken_rules(record)
+    cause_id = worst.cause.id
+    with_cause = [broken for broken in broken_rules if broken.cause.id == cause_id]
+    leading_to_cause = [broken for broken in broken_rules if cause_id in broken.leads_to]
+    rule_of_worst = next(iter(with_cause + leading_to_cause), None)
+    parts = [replace(worst, rule=rule_of_worst.rule if rule_of_worst else "")]
+    others = [broken for broken in broken_rules if broken is not rule_of_worst]
+    for broken in others:
+        parts.append(Representative(_shown_by(record, broken), broken.cause, broken.rule))
+    if rule_of_worst is None or rule_of_worst.is_of_logs:
         return parts, worst.cause
-    return parts, next((one.cause for one in others if one.is_of_logs), None)
+    return parts, next((broken.cause for broken in others if broken.is_of_logs), None)
 
 
 def _shown_by(record: RunRecord, mistake: BrokenRule) -> Anomaly:
@@ -130,8 +133,12 @@ def _shown_by(record: RunRecord, mistake: BrokenRule) -> Anomaly:
     if mistake.anomaly and gravity(mistake.anomaly.kind) in (Severity.WRONG, Severity.OLD):
         return mistake.anomaly
     every = [anomaly for result in record.results for anomaly in result.anomalies]
-    mild = [one for one in every if one.operations and Harm.of(one.kind) is Harm.INCONSISTENT]
-    old = [one for one in mild if gravity(one.kind) == Severity.OLD]
+    mild = [
+        anomaly
+        for anomaly in every
+        if anomaly.operations and Harm.of(anomaly.kind) is Harm.INCONSISTENT
+    ]
+    old = [anomaly for anomaly in mild if gravity(anomaly.kind) == Severity.OLD]
     fitting: Sequence[Anomaly] = in_traces(record) if mistake.is_of_logs else old
     return min(fitting or mild or every, key=lambda one: abs((one.at_ns or 0) - mistake.at_ns))
 
@@ -139,7 +146,10 @@ def _shown_by(record: RunRecord, mistake: BrokenRule) -> Anomaly:
 def _traced(
     record: RunRecord, anomaly: Anomaly, worst: Cause, of_logs: Cause | None, context: Context
 ) -> Representative:
-    """The broken rules stand for wrong answers and logs, but never for an outage."""
+    """Gives a violation its cause, in a run whose traces have shown the cause ``worst``.
+
+    The broken rules stand for wrong answers and logs, but never for an outage.
+    """
     if Harm.of(anomaly.kind) is Harm.NO_SERVICE or anomaly.kind == findings.NO_PRE_VOTE:
         cause = cause_of(record, anomaly, context)
         is_known = cause.id in (worst.id, of_logs and of_logs.id)
@@ -156,10 +166,10 @@ def _implies(record: RunRecord, known: Representative, part: Representative) -> 
 
 
 def _has_led_to(record: RunRecord, known: Representative, part: Representative) -> bool:
-    """A cause that only the new violation has is a sign of another defect.
+    """Whether the violation ``part`` may be a consequence of ``known``.
 
-    A crash or an outage follows from wrong data only if it comes later. Nothing follows from a
-    failed start that was repaired.
+    A cause that only ``part`` has is a sign of another defect. A crash or an outage follows from
+    wrong data only if it comes later. Nothing follows from a failed start that was repaired.
     """
     if any(one.checker == REPAIRS and known.anomaly in one.anomalies for one in record.results):
         return False
@@ -167,8 +177,8 @@ def _has_led_to(record: RunRecord, known: Representative, part: Representative) 
     seen = replace(part.sighting(record), kind=as_compared(record, part.anomaly).kind)
     is_outage = Harm.of(seen.kind) is Harm.NO_SERVICE
     has_own_cause = seen.cause and not origin.cause
-    least = Likeness.SAME_FAMILY if has_own_cause and not is_outage else Likeness.FOLLOWS
-    if likeness(origin, seen, in_one_run=True) < least:
+    needed_likeness = Likeness.SAME_FAMILY if has_own_cause and not is_outage else Likeness.FOLLOWS
+    if likeness(origin, seen, in_one_run=True) < needed_likeness:
         return False
     if not (is_of_followers(origin) or _had_faults_for(record, known, part)):
         return False
@@ -185,7 +195,7 @@ def _first_ns(record: RunRecord, kind: str) -> float:
 
 
 def _had_faults_for(record: RunRecord, known: Representative, part: Representative) -> bool:
-    """A violation before all faults does not follow from one after a fault."""
+    """False if ``part`` came before all faults and ``known`` after one, so it cannot follow."""
     origin = known.sighting(record)
     seen = part.sighting(record)
     if likeness(origin, seen) is Likeness.SAME_KIND:

@@ -52,7 +52,7 @@ def sighting_of(record: RunRecord, anomaly: Anomaly, cause: str) -> Sighting:
 
 
 def sighting_in(plan: Plan, faults: Iterable[str], anomaly: Anomaly, cause: str) -> Sighting:
-    """The same for a run that has no record yet, after the faults with these names."""
+    """Like :func:`sighting_of`, for a run without a record. ``faults`` are the names of faults."""
     spec = plan.spec
     return replace(
         signs_of(anomaly),
