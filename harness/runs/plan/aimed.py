@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import combinations
@@ -51,12 +51,15 @@ def plan_aimed(
     traits = NemesisTraits.of(nemesis)
     variant, given = parse_values(for_nodes(name, nemesis, spec), nemesis)
     of_clients = variant == traits.client_variant
-    sides, shown = sides_of(name.aim, nemesis, spec, of_clients=of_clients), str(name)
-    nodes, who = nodes_of(sides, nemesis, spec), ""
+    sides = sides_of(name.aim, nemesis, spec, of_clients=of_clients)
+    nodes = nodes_of(sides, nemesis, spec)
+    shown = str(name)
+    who = ""
     if len(sides) == 2 and not traits.sees_all_services:
         if not traits.link_variants:
             raise UsageError(f"{shown}: This fault cannot hit a link. Name one service or node.")
-        if (variant := variant or traits.link_variants[0]) not in traits.link_variants:
+        variant = variant or traits.link_variants[0]
+        if variant not in traits.link_variants:
             known = ", ".join(traits.link_variants)
             raise UsageError(f"{shown}: A link or a single node has only the variants {known}.")
     elif sides and (len(nodes) == 1 or "+" in name.aim):
@@ -71,36 +74,40 @@ def plan_aimed(
                 f"{shown}: This fault damages data, so it must choose the node itself to keep a "
                 "majority intact. Name a service or another variant, or remove the aim."
             )
-    for service in spec.services if capability_of(nemesis, variant) in NEEDS_DISKS else ():
-        if service.trusted and {*service.nodes} & {*nodes}:
-            if spec.compose and service.name not in spec.trusted:
-                raise UsageError(
-                    f"{shown}: No data folder was found in the volumes of {service.name}. Name "
-                    "the folder in the container with --data."
-                )
-            raise UsageError(
-                f"{shown}: {service.name} is trusted, so its disk is not tested. Use kill, or "
-                "remove it from --trusted."
-            )
+    if capability_of(nemesis, variant) in NEEDS_DISKS:
+        _refuse_trusted_disks(shown, nodes, spec)
     if is_scripted and not variant:
         variant = next((key for key, how in nemesis.variants.items() if not how.by_name), None)
-    planned = nemesis.plan(rng, nodes, load_ns, variant, spec.intensity)
-    steps = (
-        [with_values(step, nemesis, given) for step in planned] if given or is_scripted else planned
-    )
+    steps: Sequence[FaultStep] = nemesis.plan(rng, nodes, load_ns, variant, spec.intensity)
+    if given or is_scripted:
+        steps = [with_values(step, nemesis, given) for step in steps]
     if who and variant not in WHO:
         steps = [_at_named_nodes(step, who) for step in steps]
-    only_if = conditions(nemesis, variant) if name.aim and str(name) not in spec.nemeses else ()
-    if (
-        only_if
-        and not of_clients
-        and "/" not in name.aim
-        and _is_named_without_aim(name.family, spec)
-    ):
+    is_chosen_aim = name.aim and str(name) not in spec.nemeses
+    only_if = conditions(nemesis, variant) if is_chosen_aim else ()
+    names_no_link = not of_clients and "/" not in name.aim
+    if only_if and names_no_link and _is_named_without_aim(name.family, spec):
         only_if = _in_turn_conditions(only_if, traits)
     return tuple(
         replace(step, fault=replace(step.fault, aim=name.aim, only_if=only_if)) for step in steps
     )
+
+
+def _refuse_trusted_disks(shown: str, nodes: Iterable[str], spec: RunSpec) -> None:
+    """Raises UsageError if one of the nodes belongs to a service whose disk is not tested."""
+    aimed = set(nodes)
+    for service in spec.services:
+        if not service.trusted or aimed.isdisjoint(service.nodes):
+            continue
+        if spec.compose and service.name not in spec.trusted:
+            raise UsageError(
+                f"{shown}: No data folder was found in the volumes of {service.name}. Name "
+                "the folder in the container with --data."
+            )
+        raise UsageError(
+            f"{shown}: {service.name} is trusted, so its disk is not tested. Use kill, or "
+            "remove it from --trusted."
+        )
 
 
 def for_nodes(name: FaultName, nemesis: Nemesis, spec: RunSpec) -> FaultName:
@@ -137,7 +144,7 @@ def conditions(nemesis: Nemesis, variant: str | None = None) -> tuple[str, ...]:
         FILES: capability in NEEDS_DISKS,
         CALLED: capability in THROUGH_CLIENTS,
     }
-    return tuple(filter(needed.get, needed))
+    return tuple(condition for condition, is_needed in needed.items() if is_needed)
 
 
 def _is_named_without_aim(family: str, spec: RunSpec) -> bool:
@@ -172,6 +179,7 @@ def spread(nemesis: Nemesis, name: FaultName, spec: RunSpec) -> list[FaultName]:
 
 
 def _each(nemesis: Nemesis, variant: str | None, spec: RunSpec) -> list[str]:
+    """The aims of ``@each``: all services or, for a fault of links, their pairs and clusters."""
     names = [service.name for service in spec.services]
     traits = NemesisTraits.of(nemesis)
     if not traits.link_variants or variant == traits.client_variant:
@@ -181,7 +189,11 @@ def _each(nemesis: Nemesis, variant: str | None, spec: RunSpec) -> list[str]:
 
 
 def _without_aim(nemesis: Nemesis, spec: RunSpec) -> list[str]:
-    """Each service, and then the default ones together, unless the fault counts on a majority."""
+    """The aims of a fault for which the user has named none.
+
+    Each service is one. The empty aim stands for the default services together. It is left out if
+    the fault counts on a majority.
+    """
     traits = NemesisTraits.of(nemesis)
     if traits.sees_all_services or traits.only_default_services:
         return [""]

@@ -92,12 +92,14 @@ def why_left_out(name: str, spec: RunSpec, system: System) -> str | None:
         return None
     if nemesis.capability in NEEDS_DISKS and {one.trusted for one in spec.services} == {True}:
         return "all services are trusted"
-    if all(it.by_name for it in nemesis.variants.values()) or (
+    is_only_by_name = all(variant.by_name for variant in nemesis.variants.values())
+    if is_only_by_name or (
         NemesisTraits.of(nemesis).by_name_on_real_nodes and not system.simulated
     ):
         return "used only if --nemesis names it"
     if spec.services:  # A longer load only repeats the turns of the services, and is slow to plan.
-        name, spec = f"{name}@{EACH}", replace(spec, time_limit_s=min(spec.time_limit_s, 10))
+        name = f"{name}@{EACH}"
+        spec = replace(spec, time_limit_s=min(spec.time_limit_s, 10))
     if not can_plan(replace(spec, from_all=()), (name,)):
         return "use more nodes, or raise --time-limit"
     return None
@@ -105,15 +107,15 @@ def why_left_out(name: str, spec: RunSpec, system: System) -> str | None:
 
 def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
     """A line for each reason why ``all`` has left out nemeses."""
-    used, names = dict(map(variant_of, spec.nemeses)), defaultdict[str, list[str]](list)
+    used = dict(map(variant_of, spec.nemeses))
+    by_reason = defaultdict[str, list[str]](list)
     for name in plugins.found("nemeses"):
-        if (
-            name not in used
-            and suits_services(name, spec, system)
-            and (why := why_left_out(name, spec, system))
-        ):
-            names[why].append(name)
+        if name in used or not suits_services(name, spec, system):
+            continue
+        if why := why_left_out(name, spec, system):
+            by_reason[why].append(name)
     if "disk" in spec.optional and minority(len(spec.node_names)) and has_cluster(spec, system):
-        names["if the system promises to survive it, pass --nemesis all,disk"] = ["damaged data"]
-    for why, some in names.items():
-        yield f"all leaves out {', '.join(some)}: {why}"
+        advice = "if the system promises to survive it, pass --nemesis all,disk"
+        by_reason[advice] = ["damaged data"]
+    for why, names in by_reason.items():
+        yield f"all leaves out {', '.join(names)}: {why}"

@@ -92,26 +92,28 @@ def _at_branch(
 
     Half of the active faults end soon. The added nemesis begins at once, and the others soon.
     """
-    rng, at_ns = derive(branch.seed, "branch"), branch.at_ms * MILLISECOND
+    rng = derive(branch.seed, "branch")
+    at_ns = branch.at_ms * MILLISECOND
     load_ns = round(spec.time_limit_s * SECOND)
-    last_ns = fault_time(load_ns)[1]
+    _, last_ns = fault_time(load_ns)
 
     def soon(most_ms: int) -> int:
         return at_ns + log_uniform(rng, 1, most_ms) * MILLISECOND
 
-    free_ns: dict[str, int] = {}
-    for step in (step for step in schedule if step.at_ns <= at_ns):
+    free_from_ns: dict[str, int] = {}
+    begun = (step for step in schedule if step.at_ns <= at_ns)
+    for step in begun:
         end_ns = step.at_ns + step.duration_ns
         if rng.random() < 0.5:
             end_ns = min(end_ns, max(soon(1000), step.at_ns + SHORTEST_NS))
-        free_ns[step.fault.kind] = end_ns + SHORTEST_NS
+        free_from_ns[step.fault.kind] = end_ns + SHORTEST_NS
         yield replace(step, duration_ns=end_ns - step.at_ns)
     for name, turns in turns_of(aimed_names(spec, nemeses), spec, nemeses).items():
         steps = turns.plan(rng, load_ns, turns.label)
         is_added = name == variant_of(branch.added or "")[0]
         first_ns = soon(100) if is_added else soon(100) + rng.randrange(SECOND)
         first_ns = min(first_ns // MILLISECOND * MILLISECOND, last_ns - SHORTEST_NS)
-        shift_ns = max(first_ns, free_ns.get(name, 0)) - (steps[0].at_ns if steps else 0)
+        shift_ns = max(first_ns, free_from_ns.get(name, 0)) - (steps[0].at_ns if steps else 0)
         for step in shifted(steps, shift_ns):
             if step.at_ns + SHORTEST_NS <= last_ns:
                 yield replace(step, duration_ns=min(step.duration_ns, last_ns - step.at_ns))

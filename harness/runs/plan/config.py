@@ -121,23 +121,24 @@ def overridden(
     Raises:
         Conflict: the shared client would be tested under the name of a known system.
     """
-    found = {**shared, **own}
-    target = str(found.get("target"))
-    calls = [it for it in ("client", "sql", "embedded") if found.get(it)]
-    is_other = own.get("target") and target != shared.get("target") and not named
+    merged = {**shared, **own}
+    target = str(merged.get("target"))
+    client_options = [it for it in ("client", "sql", "embedded") if merged.get(it)]
+    has_other_target = own.get("target") and target != shared.get("target") and not named
     # Without servers, the reference Raft is not taken for a name, so ``check_options`` refuses it.
-    may_be_name = target != REFERENCE or any(map(found.get, STARTS))
-    if is_other and may_be_name and plugins.is_known_system(target):
-        for name in (it for it in calls if it not in own):
-            raise Conflict.of("target", name, "both give the client")
+    may_be_name = target != REFERENCE or any(map(merged.get, STARTS))
+    if has_other_target and may_be_name and plugins.is_known_system(target):
+        for name in client_options:
+            if name not in own:
+                raise Conflict.of("target", name, "both give the client")
     finds_nodes = own.get("compose") or own.get("containers") or own.get("kubernetes")
     replaced = {
-        "nodes": finds_nodes and str(found.get("nodes")).isdecimal(),
+        "nodes": finds_nodes and str(merged.get("nodes")).isdecimal(),
         "containers": own.get("compose"),
-        "server": own.get("compose") or (own.get("containers") and not found.get("kubernetes")),
-        "target": own.get("maelstrom") or (own.keys() & calls and has_own_client(target)),
+        "server": own.get("compose") or (own.get("containers") and not merged.get("kubernetes")),
+        "target": own.get("maelstrom") or (own.keys() & client_options and has_own_client(target)),
     }
-    return {name: it for name, it in found.items() if name in own or not replaced.get(name)}
+    return {name: it for name, it in merged.items() if name in own or not replaced.get(name)}
 
 
 def described_in(
@@ -147,7 +148,8 @@ def described_in(
 
     ``shared`` has the options of the file. One that makes several runs cannot repeat a single run.
     """
-    in_file, changed = ({name.replace("-", "_") for name in given} for given in (shared, own))
+    in_file = {name.replace("-", "_") for name in shared}
+    changed = {name.replace("-", "_") for name in own}
     names = tuple(name for name in _DESCRIBING if name in in_file)
     if not names or changed & {*_DESCRIBING, *SYSTEMS} or in_file & _MANY_RUNS:
         return spec
@@ -162,33 +164,34 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
     """
     own = {name.replace("-", "_"): it for name, it in with_server(options).items()}
     file = {name.replace("-", "_"): it for name, it in read_run(default_file()).items()}
-    if own.get("client") or own.get("sql"):
+    has_own_calls = own.get("client") or own.get("sql")
+    if has_own_calls:
         file = {name: it for name, it in file.items() if name not in CALLS}
-    given, described = _system(own), _system(file)
-    if not described and (file.get("runtime") == "sim" or file.get("bug")):
-        described = {"target": REFERENCE}
-    if described and not given.items() <= described.items():
-        if (
-            own.get("client")
-            or own.get("sql")
-            or given.keys() & {"target", "maelstrom", "embedded"}
-        ):
-            # The file's workload, nodes and runtime would not fit this other system.
-            return own
-        unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
-        dropped = (
-            *STARTS,
-            "upgrade",
-            "rejoin",
-            "data",
-            "share",
-            "entry",
-            "trusted",
-            "yes",
-            *unused,
-        )
-        dropped += ("localhost", "server_flags")
-        file = {name: it for name, it in file.items() if name not in dropped}
+    own_system = _system(own)
+    system_of_file = _system(file)
+    if not system_of_file and (file.get("runtime") == "sim" or file.get("bug")):
+        system_of_file = {"target": REFERENCE}
+    is_other_system = system_of_file and not own_system.items() <= system_of_file.items()
+    if not is_other_system:
+        return overridden(file, own)
+    if has_own_calls or own_system.keys() & {"target", "maelstrom", "embedded"}:
+        # The file's workload, nodes and runtime would not fit this other system.
+        return own
+    unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
+    dropped = (
+        *STARTS,
+        "upgrade",
+        "rejoin",
+        "data",
+        "share",
+        "entry",
+        "trusted",
+        "yes",
+        "localhost",
+        "server_flags",
+        *unused,
+    )
+    file = {name: it for name, it in file.items() if name not in dropped}
     return overridden(file, own)
 
 
@@ -197,7 +200,8 @@ def _system(options: Mapping[str, Any]) -> dict[str, str]:
     found = {
         name: ",".join(texts(options[name], joined=False)) for name in SYSTEMS if options.get(name)
     }
-    if re.search(r"(?<!\$)\{(?!data\})", found.get("sql", "")) or found.keys() & {*STARTS}:
+    has_node_placeholder = re.search(r"(?<!\$)\{(?!data\})", found.get("sql", ""))
+    if has_node_placeholder or found.keys() & {*STARTS}:
         found.pop("sql", None)  # The URL is only the way to call the nodes.
     if "compose" in found:
         paths = split_paths(join_paths(texts(options["compose"], joined=False)))
@@ -255,16 +259,19 @@ def combinations(
     suite = _suite(tables, path)
     tables.pop("suite", None)
     axes = {name: list(_axis(name, suite.get(name), path)) for name in SUITE_LISTS}
-    excluded = [it.items() for it in axes.pop("exclude") if it]
+    exclusions = [entry.items() for entry in axes.pop("exclude") if entry]
     for chosen in product(*axes.values()):
-        shared, own = dict(_entries(tables)), {key: it[key] for it in chosen for key in it}
-        if any(it <= (shared | own).items() for it in excluded):
+        shared_keys = dict(_entries(tables))
+        own_keys = {key: value for entry in chosen for key, value in entry.items()}
+        if any(exclusion <= (shared_keys | own_keys).items() for exclusion in exclusions):
             continue
-        shared, own = (dict(_options(it.items(), path)) for it in (shared, own))
-        found = overridden(shared, own, named=any(map(own.get, STARTS)))
-        options = of_a_run(overridden(found, typed or {}))
+        shared = dict(_options(shared_keys.items(), path))
+        own = dict(_options(own_keys.items(), path))
+        merged = overridden(shared, own, named=any(map(own.get, STARTS)))
+        options = of_a_run(overridden(merged, typed or {}))
         spec = described_in(path, spec_from(options), shared, {**own, **(typed or {})})
-        yield spec, " ".join(starmap(_in_words, chosen[-1].items()))
+        entry_of_options = chosen[-1]  # Without ``exclude``, this is the last list.
+        yield spec, " ".join(starmap(_in_words, entry_of_options.items()))
 
 
 def of_a_run(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -273,9 +280,10 @@ def of_a_run(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _in_words(key: str, value: Any) -> str:
+    """A key and its value for the label of a combination, such as ``rate=100``."""
     if key == "services":
         key, value = "target.server", as_server(value)
-    text = ",".join(map(str, value)) or "none" if isinstance(value, list) else str(value)
+    text = (",".join(map(str, value)) or "none") if isinstance(value, list) else str(value)
     if KEYS[key] in ("sql", "sql-replica"):
         text = sql_databases().without_password(text)
     return f"{key.partition('.')[2]}={text}"
@@ -325,6 +333,7 @@ def _suite(tables: Mapping[str, Any], path: Path) -> Mapping[str, Any]:
 
 
 def _entries(tables: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yields each value with its key as ``table.key``. The table ``services`` stays one value."""
     for name, table in tables.items():
         if isinstance(table, Mapping) and name != "services":
             yield from ((f"{name}.{key}", value) for key, value in table.items())
@@ -340,10 +349,11 @@ def unknown_key(key: str, path: Path, known: Iterable[str]) -> UsageError:
 
 
 def _right_place(key: str) -> str:
-    """Where a key belongs that has the name of another table's key, or of an option."""
+    """Advice on where to write a key that is in the wrong table. Empty if no table has it."""
     name = key.rpartition(".")[2].replace("_", "-")
     places = [place for place in KEYS if name in (KEYS[place], place.partition(".")[2])]
-    places += [f"suite.{name}"] if name in (*SUITE_LISTS, *OF_A_SUITE) else []
+    if name in (*SUITE_LISTS, *OF_A_SUITE):
+        places.append(f"suite.{name}")
     if name == "services":
         return "Write a table [services.NAME] for each service."
     lists = [name for name, place in SUITE_LISTS.items() if place in places]
@@ -351,18 +361,26 @@ def _right_place(key: str) -> str:
         return f"Write the list suite.{lists[0]}."
     parts = (place.partition(".") for place in places)
     written = " or ".join(f"{entry} in the table [{table}]" for table, _, entry in parts)
-    return written and f"Write {written}."
+    return f"Write {written}." if written else ""
 
 
 def _check_service_keys(services: object, path: Path) -> None:
-    """A key below the last service is in its table, which is easy to overlook."""
-    for name, table in services.items() if isinstance(services, Mapping) else ():
-        for key in table if isinstance(table, Mapping) else ():
+    """Raises UsageError if the table of a service has a key that belongs into another table.
+
+    A key below the last service is in its table, which is easy to overlook.
+    """
+    if not isinstance(services, Mapping):
+        return
+    for name, table in services.items():
+        if not isinstance(table, Mapping):
+            continue
+        for key in table:
             if key not in SERVICE_KEYS and _right_place(key):
                 raise unknown_key(f"services.{name}.{key}", path, SERVICE_KEYS)
 
 
 def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[str, Any]]:
+    """Turns the keys of the file into names of options. Raises UsageError for an unknown key."""
     values = dict(entries)
     _check_service_keys(values.get("services"), path)
     for key, value in with_server(values, "target.server").items():

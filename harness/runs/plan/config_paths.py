@@ -51,8 +51,12 @@ def beside(config: Path, key: str, option: str, value: Any) -> Any:
 
 
 def _command(command: str, option: str, config: Path) -> str:
-    """Keeps the quotes of the other words, because warnings about a shell's syntax need them."""
-    changed, is_program = [], option != "server-flags"
+    """The command with its paths as seen from the current folder.
+
+    The other words keep their quotes, because warnings about a shell's syntax need them.
+    """
+    changed = []
+    is_program = option != "server-flags"
     for written, word in zip(written_words(command), shlex.split(command), strict=True):
         found = word
         if option in _OF_THIS_HOST and "=" in word:
@@ -66,6 +70,7 @@ def _command(command: str, option: str, config: Path) -> str:
 
 
 def _path(text: str, config: Path, *, may_be_folder: bool = False) -> str:
+    """The path beside ``config`` that a text names. If there is none, the text itself."""
     path = config.parent / text
     # A plain word, such as a subcommand, may have the name of a folder by chance.
     exists = os.path.exists if may_be_folder and ("/" in text or text == ".") else os.path.isfile

@@ -87,26 +87,19 @@ def check_options(spec: RunSpec) -> None:
     for group, why in ONE_OF:
         for one, other in combinations((it for it in group if it in given), 2):
             raise Conflict.of(one, other, why)
-    for needed, names in NEEDED_BY.items():
-        for name in (it for it in names if it in given and needed not in given):
-            words = "{0} needs {1}. Pass {1}, or remove {0}.".format(FLAGS[name], FLAGS[needed])
-            raise Conflict(words, name, needed)
-    if "upgrade" in given and not given & {"compose", "server"}:
-        words = "--upgrade needs --compose or --server. Pass one of them, or remove --upgrade."
-        raise Conflict(words, "upgrade", "compose")
-    if "share" in given and not given & {"compose", "kubernetes"}:
-        words = "--share needs --compose or --kubernetes. Pass one of them, or remove --share."
-        raise Conflict(words, "share", "compose")
+    _check_needed(given)
     # The user's own system may be called raft, too.
     has_servers = given & {*STARTS} or spec.runtime == Unmanaged.name
-    is_name = spec.target == REFERENCE and has_servers
-    if "target" in given and has_own_client(spec.target) and not is_name:
+    is_only_a_name = spec.target == REFERENCE and has_servers
+    if "target" in given and has_own_client(spec.target) and not is_only_a_name:
         for name in given & {"client", "sql"}:
             raise Conflict.of("target", name, "both give the client")
-    is_other = given >= {"target", "maelstrom"} and spec.target != "maelstrom"
-    if is_other and (has_own_client(spec.target) or is_known_system(spec.target)):
+    has_other_target = given >= {"target", "maelstrom"} and spec.target != "maelstrom"
+    if has_other_target and (has_own_client(spec.target) or is_known_system(spec.target)):
         raise Conflict.of("target", "maelstrom", "mean different systems")
-    for name in sorted(given & {"vm_memory_mb", "vm_env"}) if spec.runtime != VM else ():
+    vm_options = given & {"vm_memory_mb", "vm_env"}
+    if vm_options and spec.runtime != VM:
+        name = min(vm_options)
         raise Conflict(f"{FLAGS[name]} needs --runtime vm. Pass it, or remove {FLAGS[name]}.", name)
     if spec.localhost and spec.runtime not in ("netns", VM):
         raise Conflict("--localhost needs --runtime netns or vm.", "localhost", "runtime")
@@ -114,8 +107,26 @@ def check_options(spec: RunSpec) -> None:
         raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")
 
 
+def _check_needed(given: set[str]) -> None:
+    """Raises Conflict if an option lacks another one, without which it has no meaning."""
+    for needed, names in NEEDED_BY.items():
+        for name in names:
+            if name in given and needed not in given:
+                option, lacking = FLAGS[name], FLAGS[needed]
+                words = f"{option} needs {lacking}. Pass {lacking}, or remove {option}."
+                raise Conflict(words, name, needed)
+    if "upgrade" in given and not given & {"compose", "server"}:
+        words = "--upgrade needs --compose or --server. Pass one of them, or remove --upgrade."
+        raise Conflict(words, "upgrade", "compose")
+    if "share" in given and not given & {"compose", "kubernetes"}:
+        words = "--share needs --compose or --kubernetes. Pass one of them, or remove --share."
+        raise Conflict(words, "share", "compose")
+
+
 def _check_services(spec: RunSpec, given: set[str]) -> None:
-    if not (spec.services or (spec.compose and (spec.client or spec.sql))):
+    """Raises UsageError if an option needs services, or does not work with them."""
+    may_have_services = spec.services or (spec.compose and (spec.client or spec.sql))
+    if not may_have_services:
         for name in sorted(given & {"entry", "trusted"}):
             needed = "[services.NAME], or --compose with your own client"
             raise Conflict(f"{FLAGS[name]} needs {needed}. Remove it.", name)
@@ -129,6 +140,7 @@ def _check_services(spec: RunSpec, given: set[str]) -> None:
 
 
 def _check_embedded(spec: RunSpec, given: set[str]) -> None:
+    """Raises Conflict for the first option that does not fit an embedded library."""
     own = "embedded" if spec.embedded else "sql"
     others = given & {*STARTS, "client", "sql", "sql_replica", "maelstrom", "rejoin", "bugs"}
     if spec.nodes != 1:

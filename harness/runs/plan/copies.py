@@ -25,13 +25,16 @@ def counting_of(system: System, spec: RunSpec, workload: Workload) -> Counting:
 def counts_copies(
     system: System, plan: Plan, workload: Workload, nemeses: Mapping[str, Nemesis]
 ) -> bool:
-    """With ``auto``, the disks count if they are in use anyway, and if no traces show the copies.
+    """Whether the disks count the copies of a run's writes.
+
+    With ``auto``, they count if they are in use anyway, and if no traces show the copies.
 
     Raises:
         UsageError, EnvironmentFailure: ``--copies on`` is not possible.
     """
-    spec, is_proof = plan.spec, plan.searches_crashes and COPY_SEARCH in plan.spec.nemeses
-    if spec.copies == "off" or plan.simulated or (plan.searches_crashes and not is_proof):
+    spec = plan.spec
+    searches_copies = plan.searches_crashes and COPY_SEARCH in spec.nemeses
+    if spec.copies == "off" or plan.simulated or (plan.searches_crashes and not searches_copies):
         return False
     is_local = not (system.remote or plan.runtime == VM)
     if spec.copies == "on":
@@ -40,6 +43,6 @@ def counts_copies(
         if reason := system.refusal("power"):
             raise EnvironmentFailure(f"--copies on does not work here: {reason}.")
         return True
-    has_traces = isinstance(system.target, HasTrace) and not is_proof
+    has_traces = isinstance(system.target, HasTrace) and not searches_copies
     is_unfit = has_traces or counting_of(system, spec, workload).refusal
     return is_local and not is_unfit and uses_disks(plan, nemeses)

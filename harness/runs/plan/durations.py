@@ -42,7 +42,9 @@ def with_durations(schedule: Sequence[FaultStep], spec: RunSpec) -> tuple[FaultS
     if not any(step.fault.for_ms for step in schedule):
         return tuple(schedule)
     last_ns = round(spec.time_limit_s * SECOND) - SECOND
-    due = Counter(parse_fault(name).family for name in spec.nemeses if name not in spec.optional)
+    turns_owed = Counter(
+        parse_fault(name).family for name in spec.nemeses if name not in spec.optional
+    )
     steps: list[FaultStep] = []
     moved_ns = 0
     for start_ns, planned in periods_of(schedule).items():
@@ -50,10 +52,10 @@ def with_durations(schedule: Sequence[FaultStep], spec: RunSpec) -> tuple[FaultS
         kinds = [step.fault.kind for step in period]
         fits = start_ns + moved_ns + length_ns(period) <= last_ns
         # If services take turns, only the engine knows which faults fit.
-        if fits or takes_turns(spec) or any(due[kind] > 0 for kind in kinds):
+        if fits or takes_turns(spec) or any(turns_owed[kind] > 0 for kind in kinds):
             steps += shifted(period, start_ns + moved_ns)
             moved_ns += max(0, length_ns(period) - length_ns(planned))
-            due.subtract(kinds)
+            turns_owed.subtract(kinds)
     return tuple(numbered(steps))
 
 

@@ -78,7 +78,8 @@ class FreshProcess:
             del vars(self._target.operator_actions)["call"]
             if "statuses" in methods:
                 methods["statuses"] = self._target._statuses
-            blockages = watch.blockages() if (watch := ClientWatch.current()) else ()
+            watch = ClientWatch.current()
+            blockages = watch.blockages() if watch else ()
             forget_imports(frame.module for blockage in blockages for frame in blockage.stack)
         await shielded(self._process.end())
 

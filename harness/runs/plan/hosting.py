@@ -92,6 +92,7 @@ class Hosting:
         self.servers = self._servers()
 
     def _remote(self) -> Runtime | None:
+        """The runtime of nodes on other machines, which gets the options. None for local nodes."""
         name = self.place.value if self.spec.runtime == "auto" else self.spec.runtime
         runtime = None if name in ("auto", Unmanaged.name) else plugins.runtime(name)
         if self.place is Place.LOCAL:
@@ -115,18 +116,30 @@ class Hosting:
         if spec.compose:
             return Servers.COMPOSE
         remote = self.remote
-        if not remote.starts_servers() if isinstance(remote, OnOtherMachines) else spec.containers:
+        are_running = (
+            not remote.starts_servers()
+            if isinstance(remote, OnOtherMachines)
+            else bool(spec.containers)
+        )
+        if are_running:
             return Servers.RUNNING
         if spec.server or spec.maelstrom:
             return Servers.COMMAND
         return Servers.MANIFEST if self.place is Place.KUBERNETES else Servers.BUILT_IN
 
     def _check_unmanaged(self) -> None:
+        """Raises UsageError if the options do not fit a system that the harness only calls."""
         spec = self.spec
-        in_file = next((it.dialect.title for it in self.urls if not it.dialect.port), "")
+        file_database = next((it.dialect.title for it in self.urls if not it.dialect.port), "")
         if option := _start_option(spec):
-            why = f"{in_file} has no server" if in_file else "the runtime none starts no nodes"
-            raise Conflict.of("sql" if in_file else "runtime", option, f"conflict, because {why}")
+            why = (
+                f"{file_database} has no server"
+                if file_database
+                else "the runtime none starts no nodes"
+            )
+            raise Conflict.of(
+                "sql" if file_database else "runtime", option, f"conflict, because {why}"
+            )
         if not (spec.sql or spec.client):
             raise UsageError("--runtime none starts no nodes. Pass --sql or --client.")
         if not spec.names and any(url.names_nodes for url in self.urls):
@@ -138,7 +151,7 @@ class Hosting:
             what = "--nemesis" if spec.asked_nemeses else "--runtime"
             advice = (
                 "Remove it, or put the file in {data}/"
-                if in_file
+                if file_database
                 else f"{NEEDS_NODES}, or remove it"
             )
             raise UsageError(f"{what} needs nodes that the harness controls. {advice}.")

@@ -32,7 +32,8 @@ def plan_lasting(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> Lasting:
         UsageError: a fault cannot last, or its aim is wrong.
     """
     steps: list[FaultStep] = []
-    of_pairs, of_clients = Counter[tuple[str, ...]](), Counter[str]()
+    trips_of_pairs = Counter[tuple[str, ...]]()
+    trips_of_clients = Counter[str]()
     for number, name in enumerate(map(parse_fault, spec.lasting), start=1):
         nemesis = nemeses[name.family]
         scope = spec if name.aim else replace(spec, services=())
@@ -43,12 +44,14 @@ def plan_lasting(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> Lasting:
         steps.append(FaultStep(f"delay{number}", 0, round(spec.time_limit_s * SECOND), fault))
         sides = sides_hit(fault, nemesis, scope) or (spec.node_names,)
         if hits_clients(fault, nemesis):
-            of_clients.update(dict.fromkeys(sides[0], trip_ms))
+            trips_of_clients.update(dict.fromkeys(sides[0], trip_ms))
         else:
-            pairs = product(*sides) if sides[1:] else combinations(sides[0], 2)
-            of_pairs.update({tuple(sorted(pair)): trip_ms for pair in pairs})
+            pairs = product(*sides) if len(sides) > 1 else combinations(sides[0], 2)
+            trips_of_pairs.update({tuple(sorted(pair)): trip_ms for pair in pairs})
     return Lasting(
-        tuple(steps), max(of_pairs.values(), default=0), max(of_clients.values(), default=0)
+        steps=tuple(steps),
+        node_trip_ms=max(trips_of_pairs.values(), default=0),
+        client_trip_ms=max(trips_of_clients.values(), default=0),
     )
 
 

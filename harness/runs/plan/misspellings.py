@@ -84,7 +84,8 @@ def warn(message: str) -> None:
 
 def misspellings(role: str, kind: type, own: Collection[type]) -> Iterator[tuple[str, str]]:
     """Yields each misspelt member with its hook. ``own`` are the bases that the user wrote."""
-    defined, used = _members(own), set[str]()
+    defined = _members(own)
+    used: set[str] = set()
     for base in own:
         try:
             source = inspect.getsource(sys.modules[base.__module__])
@@ -114,6 +115,7 @@ def _members(kinds: Iterable[type]) -> set[str]:
 
 
 def _resembles(name: str, hook: str) -> bool:
+    """Whether a name is almost a hook's, for example with two neighbouring letters swapped."""
     name, hook = name.lower().replace("_", ""), hook.replace("_", "")
     if len(hook) <= SHORT and hook in name:
         return name == hook

@@ -31,9 +31,10 @@ def start_folder(spec: RunSpec, run: Path, root: Path) -> Path:
         paths.append(path)
         return path
 
-    _with_system(_with_test(spec, note), note)
-    inside = (it for it in (Path.cwd(), *run.resolve().parents, root) if it.is_relative_to(root))
-    best = max(inside, key=lambda folder: sum((folder / it).is_file() for it in paths))
+    _with_system(_with_test(spec, note), note)  # This only collects the paths.
+    candidates = (Path.cwd(), *run.resolve().parents, root)
+    inside = (folder for folder in candidates if folder.is_relative_to(root))
+    best = max(inside, key=lambda folder: sum((folder / path).is_file() for path in paths))
     return best.relative_to(root)
 
 
@@ -80,6 +81,7 @@ class Move:
 
 
 def _with_system(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
+    """Applies ``change`` to each possible path in the options that start the servers."""
     return replace(
         spec,
         compose=join_paths(map(change, split_paths(spec.compose))),
@@ -94,6 +96,7 @@ def _with_system(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
 
 
 def _with_test(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
+    """Applies ``change`` to the paths of the client, the application and the plug-ins."""
     file, colon, name = spec.client.partition(":")
     is_class = names_a_class(file) or names_a_class(change(file))
     client = change(file) + colon + name if is_class else _command(spec.client, change)

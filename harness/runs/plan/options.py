@@ -117,11 +117,12 @@ def _with_application(spec: RunSpec) -> RunSpec:
 def _with_defaults(spec: RunSpec) -> RunSpec:
     """Sets the defaults that depend on other options, and removes the passwords from the URLs."""
     with suppress(UsageError):  # A wrong client is reported when the system is resolved.
-        if "workload" not in spec.given and (
+        has_default_workload = "workload" not in spec.given
+        if has_default_workload and (
             spec.sql or spec.isolation or has_only_transactions(plugins.client(spec.client))
         ):
             spec = replace(spec, workload=LIST_APPEND)
-        elif "workload" not in spec.given and spec.embedded:
+        elif has_default_workload and spec.embedded:
             spec = replace(spec, workload=_fitting_workload(plugins.client(spec.embedded)))
     if spec.localhost_ports.ports and spec.runtime == "auto":
         spec = replace(spec, runtime="netns")
@@ -187,6 +188,7 @@ def _flag(value: Any) -> bool:
 
 
 def _number(value: Any, kind: type, option: Option) -> Any:
+    """Converts a value to ``kind`` without rounding, and checks the option's limits."""
     try:
         number = kind(value)
     except (TypeError, ValueError):
@@ -212,7 +214,7 @@ def _milliseconds(value: Any) -> tuple[int, ...]:
     try:
         numbers = tuple(int(it) for it in parts)
     except (TypeError, ValueError):
-        numbers = (0,)
+        numbers = (0,)  # The next check refuses this.
     if any(it <= 0 for it in numbers):
         raise UsageError(f"{value!r} is not a list of milliseconds. Write 100,300.")
     return numbers
@@ -237,6 +239,7 @@ def texts(value: Any, *, joined: bool) -> tuple[str, ...]:
 
 
 def _text(value: Any, option: Option) -> str:
+    """Converts a value to a text. A class is registered, and becomes its file and its name."""
     if isinstance(value, type):
         # `harness replay` finds the class by this name, too, if it is in a file.
         name = f"{inspect.getsourcefile(value)}:{value.__qualname__}"

@@ -61,10 +61,10 @@ def outline_of(run: SystemRun, out: Path) -> RunOutline:
         folder=str(folder),
         nodes=tuple(
             NodeOutline(
-                node,
-                services.get(node, ""),
-                None if _finds_entry(run) else node in plan.called_nodes,
-                public_launch(launches.get(node, Launch()), redactor),
+                node=node,
+                service=services.get(node, ""),
+                called=None if _finds_entry(run) else node in plan.called_nodes,
+                launch=public_launch(launches.get(node, Launch()), redactor),
             )
             for node in plan.nodes
         ),
@@ -97,19 +97,21 @@ def unknown_of(run: SystemRun) -> Iterator[str]:
 
 def untested_of(run: SystemRun) -> Iterator[str]:
     """The faults that do not work with this system, with a line for each reason."""
-    spec, names = run.plan.spec, defaultdict[str, list[str]](list)
+    spec = run.plan.spec
     if "all" in run.system.spec.asked_nemeses:
         return  # The notes of the plan have them.
+    by_reason = defaultdict[str, list[str]](list)
     for name in plugins.found("nemeses"):
-        if suits_services(name, spec, run.system) and (
-            why := why_impossible(name, spec, run.system)
-        ):
-            names[why].append(name)
-    for why, some in names.items():
-        yield public(f"{', '.join(some)}: {why}", redactor_for(spec))
+        if not suits_services(name, spec, run.system):
+            continue
+        if why := why_impossible(name, spec, run.system):
+            by_reason[why].append(name)
+    for why, names in by_reason.items():
+        yield public(f"{', '.join(names)}: {why}", redactor_for(spec))
 
 
 def _launches(run: SystemRun, folder: Path) -> Mapping[str, Launch]:
+    """How each node would start, by its name. Empty for servers without a known command."""
     runtime, target, spec = RuntimeTraits.of(run.runtime), run.target, run.plan.spec
     if isinstance(target, ExternalContainers) and not spec.server:
         return runtime.launches(target.containers, run.plan.nodes)
@@ -127,17 +129,19 @@ def _launches(run: SystemRun, folder: Path) -> Mapping[str, Launch]:
 
 
 def _fault(step: FaultStep, run: SystemRun) -> FaultOutline:
+    """Describes one planned fault."""
     fault, spec = step.fault, run.plan.spec
     nemesis = run.nemeses[fault.kind]
     names = (name for name in map(parse_fault, spec.nemeses) if name.family == fault.kind)
-    named = {parse_values(name, nemesis)[0] for name in names}
+    named_variants = {parse_values(name, nemesis)[0] for name in names}
     duration = (f"for={FOR.unit.show(fault.for_ms)}",) if fault.for_ms else ()
     if step in run.plan.lasting.steps:
-        named, duration = set(), (FOR_RUN,)
+        named_variants, duration = set(), (FOR_RUN,)
         spec = spec if fault.aim else replace(spec, services=())
     # A plan has only parameters. One of them names the variant, unless the variant changes others.
-    drawn = [*filter(nemesis.variants.__contains__, map(str, fault.params.values()))]
-    variant = (named.pop() if len(named) == 1 else None) or next(iter(drawn), None)
+    drawn = [value for value in map(str, fault.params.values()) if value in nemesis.variants]
+    only_named = named_variants.pop() if len(named_variants) == 1 else None
+    variant = only_named or (drawn[0] if drawn else None)
     sides = aims.sides_hit(fault, nemesis, spec)
     is_link = len(sides) == 2 and not NemesisTraits.of(nemesis).sees_all_services
     hits = _hits(nemesis, [variant, *drawn[:1]], str(fault.params.get("who")))
@@ -154,6 +158,7 @@ def _fault(step: FaultStep, run: SystemRun) -> FaultOutline:
 
 
 def _hits(nemesis: Nemesis, variants: list[str | None], who: str) -> str:
+    """What a fault hits, in the words of its variants and its selector, or else of its nemesis."""
     described = [nemesis.variants[variant].words for variant in variants if variant]
     if who in WHO and who not in variants:
         described.append(WHO[who].words)

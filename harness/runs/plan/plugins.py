@@ -64,16 +64,17 @@ def load(kind: str, name: str) -> Any:
     """
     if name in PLUGGED[kind]:
         return PLUGGED[kind][name]
-    points, (what, _) = found(kind), KINDS[kind]
+    points = found(kind)
+    singular, _ = KINDS[kind]
     if name not in points:
         own = CHECKERS if kind == "checkers" else ()
-        raise unknown(what, name, [*own, *points, *PLUGGED[kind]])
+        raise unknown(singular, name, [*own, *points, *PLUGGED[kind]])
     add_user_module(points[name].module.partition(".")[0])
     try:
         return points[name].load()
     except Exception as error:  # the import runs third-party code
         where = points[name].value
-        words = str(mistake(error, f"{what} {name} cannot be loaded from {where}"))
+        words = str(mistake(error, f"{singular} {name} cannot be loaded from {where}"))
         raise EnvironmentFailure(words) from error
 
 
@@ -94,12 +95,12 @@ def plug_in(file: str) -> dict[str, Any]:
     module = import_file(file, "plug-in")
     models = {it.name: it for it in vars(module).values() if isinstance(it, Model)}
     registry.PLUGGED.update(models)
-    for made in _classes_in(module):
-        add_user_class(made)
+    for candidate in _classes_in(module):
+        add_user_class(candidate)
         for kind, (_, method) in KINDS.items():
-            if hasattr(made, method) and isinstance(getattr(made, "name", None), str):
-                PLUGGED[kind][made.name] = made
-                found[kind] = made
+            if hasattr(candidate, method) and isinstance(getattr(candidate, "name", None), str):
+                PLUGGED[kind][candidate.name] = candidate
+                found[kind] = candidate
     if not found and not models:
         raise UsageError(f"plug-in {file}: The file has no target, workload, nemesis or checker.")
     load.cache_clear()
@@ -155,23 +156,25 @@ def client(text: str) -> type | str:
     file, _, name = text.partition(":")
     if text in CLIENT_CLASSES or not names_a_class(text):
         return CLIENT_CLASSES.get(text, text)
-    classes: dict[str, type] = {it.__name__: it for it in _classes_in(import_file(file, "client"))}
+    classes: dict[str, type] = {
+        kind.__name__: kind for kind in _classes_in(import_file(file, "client"))
+    }
     if name in classes:
         return classes[name]
     # A client for harness.cluster() may have only methods of its own.
-    able = (
-        {known: it for known, it in classes.items() if is_application(it)}
-        or {known: it for known, it in classes.items() if has_operations(it)}
-        or {known: it for known, it in classes.items() if has_only_transactions(it)}
+    candidates = (
+        {class_name: kind for class_name, kind in classes.items() if is_application(kind)}
+        or {class_name: kind for class_name, kind in classes.items() if has_operations(kind)}
+        or {class_name: kind for class_name, kind in classes.items() if has_only_transactions(kind)}
         or classes
     )
     if name:
-        raise unknown("class", name, able)
-    if len(able) != 1:
-        several = f"The file has several clients. Name one: {file}:{next(iter(able), '')}"
+        raise unknown("class", name, candidates)
+    if len(candidates) != 1:
+        several = f"The file has several clients. Name one: {file}:{next(iter(candidates), '')}"
         none = "The file has no client class. A client has methods such as read(key)."
-        raise UsageError(f"client {file}: {several if able else none}")
-    return next(iter(able.values()))
+        raise UsageError(f"client {file}: {several if candidates else none}")
+    return next(iter(candidates.values()))
 
 
 def names_an_application(workload: str) -> bool:
@@ -190,16 +193,20 @@ def application(workload: str) -> Application | None:
     if workload in CLIENT_CLASSES:
         return Application(CLIENT_CLASSES[workload])
     file, _, name = workload.partition(":")
-    able = {
-        it.__name__: it for it in _classes_in(import_file(file, "workload")) if is_application(it)
+    applications = {
+        kind.__name__: kind
+        for kind in _classes_in(import_file(file, "workload"))
+        if is_application(kind)
     }
-    if not able:
+    if not applications:
         raise UsageError(f"workload {file}: No class has a method with @harness.operation.")
-    if name and name not in able:
-        raise unknown("class", name, able)
-    if not name and len(able) > 1:
-        raise UsageError(f"workload {file}: There are several. Name one: {file}:{min(able)}")
-    return Application(able[name or min(able)])
+    if name and name not in applications:
+        raise unknown("class", name, applications)
+    if not name and len(applications) > 1:
+        raise UsageError(
+            f"workload {file}: There are several. Name one: {file}:{min(applications)}"
+        )
+    return Application(applications[name or min(applications)])
 
 
 def variant_of(name: str) -> tuple[str, str | None]:

@@ -89,7 +89,9 @@ class SystemRun(PreparedRun):
             yield Clients(self._wrapped(fresh.client), fresh.await_ready, take_over)
 
     def as_started(self) -> SystemRun:
-        old, target = self.plan, cast(CustomTarget, self.target)
+        """The run with the services that their start has shown, planned again if they differ."""
+        old = self.plan
+        target = cast(CustomTarget, self.target)
         if (
             self.is_stored
             and old.spec.entry
@@ -97,7 +99,10 @@ class SystemRun(PreparedRun):
         ):
             target.node_services = old.spec.services  # The earlier run has observed them.
             return self
-        if not old.spec.services or (spec := as_found(old.spec, target.node_services)) == old.spec:
+        if not old.spec.services:
+            return self
+        spec = as_found(old.spec, target.node_services)
+        if spec == old.spec:
             return self
         target.node_services = spec.services
         new = prepare_on(self.system, spec)
@@ -107,19 +112,20 @@ class SystemRun(PreparedRun):
     def rehearsal(self, cluster: Cluster) -> Rehearsal | None:
         if self.system.application is None or self.rehearsed:
             return None
-        spec, client = self.plan.spec, partial(self.client, cluster)
-        timeout_s, rng = spec.operation_timeout_s, derive(spec.seed, "rehearsal")
+        spec = self.plan.spec
         return Rehearsal(
-            self.system.application,
-            client,
-            self.plan.called_nodes,
-            timeout_s,
-            rng,
-            self.system.keeps_data,
+            app=self.system.application,
+            client=partial(self.client, cluster),
+            nodes=self.plan.called_nodes,
+            timeout_s=spec.operation_timeout_s,
+            rng=derive(spec.seed, "rehearsal"),
+            is_used=self.system.keeps_data,
         )
 
     @cached_property
     def _clients(self) -> MakeClient:
+        """Makes clients in this process or, while other processes run, in the latest of these."""
+
         def current() -> MakeClient:
             return self._elsewhere[-1] if self._elsewhere else self.target.client
 
@@ -129,7 +135,9 @@ class SystemRun(PreparedRun):
         return self._wrapped(partial(ReplaceableClient, current) if self.fresh_clients() else make)
 
     def _wrapped(self, make: MakeClient) -> MakeClient:
-        unmarked, spec = self.system.wrapped(make), self.plan.spec
+        """Adds to each client the marks of the count and, if the run needs them, large values."""
+        unmarked = self.system.wrapped(make)
+        spec = self.plan.spec
 
         def wrapped(cluster: Cluster, node: str, process: int) -> Client:
             return self.counting.wrapped(unmarked(cluster, node, process))
@@ -157,6 +165,7 @@ class SystemRun(PreparedRun):
 
     @asynccontextmanager
     async def connected(self, cluster: Cluster) -> AsyncIterator[None]:
+        """Starts the count of copies and the client processes, and ends them after the block."""
         await self.begin_counting(cluster)
         if isinstance(self.target, CustomTarget):
             self._progress.append(self.target.progress())
@@ -180,6 +189,7 @@ def _payloads(spec: RunSpec, target: Target) -> Payloads | None:
 
 
 def _data_notes(spec: RunSpec, system: System) -> Iterator[str]:
+    """Yields a note on what ``--dataset large`` does to the values of this run."""
     if spec.dataset != LARGE or system.client is ClientKind.SQL:
         return
     if not (workload := WorkloadTraits.of(workload_kind(spec))).has_payloads:
@@ -246,7 +256,8 @@ def without_marks(run: PreparedRun, refusal: str) -> SystemRun:
 
 def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun:
     """Prepares a run of a system, with a new plan or with a stored one."""
-    workload, nemeses = make_workload(spec, system.target), make_nemeses(spec.nemeses)
+    workload = make_workload(spec, system.target)
+    nemeses = make_nemeses(spec.nemeses)
     for nemesis in nemeses.values():
         NemesisTraits.of(nemesis).fit_variants(system.target)
         NemesisTraits.of(nemesis).fit_promises(promises_of(system, spec))
@@ -257,7 +268,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
         note = f"clients in {processes} processes (choose another number with --client-processes)"
         plan = replace(plan, notes=(*plan.notes, note))
     for name in plan.checkers:
-        plugins.checker(name)
+        plugins.checker(name)  # This refuses an unknown check, and registers its findings.
     nemeses = {**make_nemeses(spec.lasting), **nemeses}
     names = map(parse_fault, (*spec.nemeses, *spec.lasting))
     system.require([str(for_nodes(name, nemeses[name.family], spec)) for name in names])
@@ -284,6 +295,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
 def _plan(
     system: System, spec: RunSpec, workload: Workload, nemeses: Mapping[str, Nemesis]
 ) -> Plan:
+    """Makes the plan of a new run."""
     _check_spelling(system, workload, nemeses)
     searches = mode_of(replace(spec, runtime=system.runtime.name)).restores_disks
     schedule = () if searches else make_schedule(spec, nemeses, system.refusal)
@@ -311,8 +323,8 @@ def _plan(
         patience=spec.patience,
         promises=promises_of(system, spec),
     )
-    every = {**make_nemeses(spec.lasting), **nemeses}
-    return replace(plan, counts_copies=counts_copies(system, plan, workload, every))
+    all_nemeses = {**make_nemeses(spec.lasting), **nemeses}
+    return replace(plan, counts_copies=counts_copies(system, plan, workload, all_nemeses))
 
 
 def _check_spelling(system: System, workload: Workload, nemeses: Mapping[str, Nemesis]) -> None:
@@ -333,14 +345,16 @@ def with_nemeses(spec: RunSpec, system: System) -> RunSpec:
     """Adds the nemesis of ``--upgrade``, and replaces ``all`` by the nemeses that work here."""
     named = tuple(it for it in spec.nemeses if it != "all")
     chosen = {name: plugins.nemesis(name) for name, _ in map(variant_of, named)}
-    upgrades = any(isinstance(it, Upgrade) for it in chosen.values())
-    more = [Upgrade.name] if spec.upgrade and not upgrades else []
+    upgrades = any(isinstance(one, Upgrade) for one in chosen.values())
+    further = [Upgrade.name] if spec.upgrade and not upgrades else []
     if "all" in spec.nemeses:
-        others = sorted(plugins.found("nemeses").keys() - {*chosen, *more})
-        added = tuple(it for it in others if not why_left_out(it, spec, system))
-        more += added
+        others = sorted(plugins.found("nemeses").keys() - {*chosen, *further})
+        added = tuple(one for one in others if not why_left_out(one, spec, system))
+        further += added
         spec = replace(spec, from_all=() if system.simulated else added)
-    return replace(spec, nemeses=(*named, *(it for it in dict.fromkeys(more) if it not in chosen)))
+    return replace(
+        spec, nemeses=(*named, *(one for one in dict.fromkeys(further) if one not in chosen))
+    )
 
 
 def plan_of(record: RunRecord, *, yes: bool = False) -> Plan:

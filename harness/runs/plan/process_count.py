@@ -30,17 +30,16 @@ def process_count(spec: RunSpec, system: System, workload: Workload) -> int:
     Raises:
         UsageError: ``--client-processes`` asks for several, but these clients need one.
     """
-    if (
-        spec.is_embedded or system.client is ClientKind.PROGRAM
-    ):  # The target starts their processes.
-        return 1
+    if spec.is_embedded or system.client is ClientKind.PROGRAM:
+        return 1  # The target starts their processes.
     if spec.client_processes > 1 and (reason := _needs_one(spec, system, workload)):
         raise UsageError(f"--client-processes does not work here, because {reason}. Remove it.")
     if spec.client_processes:
         return min(spec.client_processes, spec.concurrency)
     has_server = bool(system.urls) and all(it.dialect.port for it in system.urls)
     has_own_code = spec.plugins or system.application
-    if not has_server or has_own_code or spec.runtime == VM or 0 < spec.rate <= RATE_OF_ONE:
+    is_low_rate = 0 < spec.rate <= RATE_OF_ONE  # The rate 0 means no limit.
+    if not has_server or has_own_code or spec.runtime == VM or is_low_rate:
         return 1
     # The other half of the cores is for the database, the engine and the live check.
     return max(1, min(cores() // 2, spec.concurrency // 2, MOST))

@@ -12,7 +12,10 @@ from harness.runs.plan.system import System
 
 
 def promises_of(system: System, spec: RunSpec) -> Promises:
-    """A target states nothing about the servers of the user, which may have other settings."""
+    """Combines the promises that the user and the target state.
+
+    A target states nothing about the servers of the user, which may have other settings.
+    """
     target = TargetTraits.of(system.target if system.servers is Servers.BUILT_IN else None)
     is_strong = spec.promise in (LINEARIZABLE, STRICT_SERIALIZABLE)
     failover = _stated(spec.failover, target.failover)

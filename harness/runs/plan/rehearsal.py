@@ -78,14 +78,15 @@ class Rehearsal:
         until = now() + ENOUGH_S
         made: list[Operation] = []
         for length in LENGTHS:
-            done, found = await self._try(self._calls(length))
-            if found and found.check:
+            done, mistake = await self._try(self._calls(length))
+            if mistake and mistake.check:
                 return [*self._right, done]
             # A follower may refuse changes, or fail in any other way.
-            is_telling = _has_changes(done) or self._turn >= len(self.nodes)
-            if found and is_telling:
-                raise UsageError(found.sentence)
-            self._right += [done] if _has_changes(done) and not found else []
+            is_conclusive = _has_changes(done) or self._turn >= len(self.nodes)
+            if mistake and is_conclusive:
+                raise UsageError(mistake.sentence)
+            if _has_changes(done) and not mistake:
+                self._right.append(done)
             made += done
             working = {it.call.f for it in made if it.outcome is Outcome.OK}
             if now() > until and len(working) == len(self.app.methods) - len(self.app.rules):
@@ -98,8 +99,10 @@ class Rehearsal:
 
     async def _try_rule(self, f: str, made: Sequence[Operation]) -> None:
         """Raises UsageError if a rule has a mistake. It need not hold yet."""
-        calls, journal = calls_by_key(self.app, made), Journal()
-        call, node = Call(f, next(iter(calls))), self.nodes[self._turn % len(self.nodes)]
+        calls = calls_by_key(self.app, made)
+        journal = Journal()
+        call = Call(f, next(iter(calls)))
+        node = self.nodes[self._turn % len(self.nodes)]
         client = WithCalls(self.client(node, FIRST_FINAL), calls)
         try:
             while not journal.operations or journal.now() < ENOUGH_S * 1e9:
@@ -120,13 +123,17 @@ class Rehearsal:
             suspects = await asyncio.to_thread(self._suspects, load)
             now = asyncio.get_running_loop().time
             until = now() + 2 * ENOUGH_S
-            orders = (self._order(it, shuffled=n > 0) for n in range(ORDERS) for it in suspects)
+            orders = (
+                self._order(suspect, shuffled=attempt > 0)
+                for attempt in range(ORDERS)
+                for suspect in suspects
+            )
             for calls in dict.fromkeys(orders):
                 for _ in self.nodes:
-                    done, found = await self._try(calls)
+                    done, mistake = await self._try(calls)
                     if _has_changes(done) or now() > until:
                         break
-                if found and found.check:
+                if mistake and mistake.check:
                     return [done] if await self._works_as_before() else []
                 if now() > until:
                     break
@@ -134,45 +141,54 @@ class Rehearsal:
 
     def _suspects(self, load: Sequence[Operation]) -> list[list[Operation]]:
         """The clearest wrong answers, each after the changes that may have come before it."""
-        by_index = {it.index: it for it in sorted(load, key=lambda it: it.index)}
+        by_index = {op.index: op for op in sorted(load, key=lambda op: op.index)}
         evidence = Evidence(History([*by_index.values()]), application=self.app)
-        found = []
-        for name in (name for name in self.app.checks if name != EVENTUALLY):
+        suspects = []
+        for name in self.app.checks:
+            if name == EVENTUALLY:
+                continue
             for anomaly in CHECKERS[name].check(evidence, Limits(ENOUGH_S)).anomalies[:REPEATED]:
                 wrong = by_index[anomaly.culprit or 0]
-                own = (it for it in load if it.call.key == anomaly.key and it is not wrong)
-                changes = (it for it in own if it.call.function.changes)
-                found.append([*(it for it in changes if it.start <= (wrong.end or 0)), wrong])
-        return found
+                of_key = (op for op in load if op.call.key == anomaly.key and op is not wrong)
+                changes = (op for op in of_key if op.call.function.changes)
+                earlier = [op for op in changes if op.start <= (wrong.end or 0)]
+                suspects.append([*earlier, wrong])
+        return suspects
 
     def _order(self, operations: Sequence[Operation], *, shuffled: bool) -> tuple[Call, ...]:
         """The calls in the order of their answers, or in another order that keeps real time."""
-        rng, last_ns = self.rng, operations[-1].end or 0
-        unknown = [it for it in operations if shuffled and it.end is None and rng.random() < 0.5]
-        kept = [it for it in operations if it.outcome is Outcome.OK] + unknown
-        kept.sort(
-            key=lambda it: rng.uniform(it.start, it.end or last_ns) if shuffled else it.end or 0
-        )
+        rng = self.rng
+        wrong = operations[-1]
+        last_ns = wrong.end or 0
+        kept = [op for op in operations if op.outcome is Outcome.OK]
+        if shuffled:
+            # A call without an answer may or may not have taken effect.
+            kept += [op for op in operations if op.end is None and rng.random() < 0.5]
+            kept.sort(key=lambda op: rng.uniform(op.start, op.end or last_ns))
+        else:
+            kept.sort(key=lambda op: op.end or 0)
         # A wrong query may have seen the state after any of the changes.
-        query = [it.call for it in operations[-1:] if it.call.function.reads]
-        return tuple(call for it in kept for call in (it.call, *query))
+        query = [wrong.call] if wrong.call.function.reads else []
+        return tuple(call for op in kept for call in (op.call, *query))
 
     async def _works_as_before(self) -> bool:
+        """Whether calls that were right before the load are still right, on new keys."""
         for before in self._right[:CONTROLS]:
-            done, found = await self._try([it.call for it in before])
-            if found or not _has_changes(done):
+            done, mistake = await self._try([it.call for it in before])
+            if mistake or not _has_changes(done):
                 return False
         return True
 
     async def _try(self, calls: Sequence[Call]) -> tuple[Sequence[Operation], Mistake | None]:
         """Makes calls on a new key. Returns them, and their mistake if it repeats."""
         done = await self._make(calls)
-        if found := first_mistake(self.app, done):
+        if mistake := first_mistake(self.app, done):
             # A replica that lags is no mistake. If it breaks a promise, the load shows it.
-            done = await self._make(calls[: found.place + 1], SETTLE_S)
-            found = first_mistake(self.app, done)
-        self._turn += not _has_changes(done)
-        return done, found
+            done = await self._make(calls[: mistake.place + 1], SETTLE_S)
+            mistake = first_mistake(self.app, done)
+        if not _has_changes(done):
+            self._turn += 1
+        return done, mistake
 
     def _calls(self, length: int) -> list[Call]:
         """Random changes, with all queries in each state."""
@@ -184,7 +200,8 @@ class Rehearsal:
 
     async def _make(self, calls: Sequence[Call], wait_s: float = 0.0) -> Sequence[Operation]:
         """Makes calls as long as the state of the key is known, and the node answers."""
-        node, key = self.nodes[self._turn % len(self.nodes)], f"alone{next(self._numbers)}"
+        node = self.nodes[self._turn % len(self.nodes)]
+        key = f"alone{next(self._numbers)}"
         # Like a final read, this process makes no pauses and avoids replicas.
         journal, client = Journal(), self.client(node, FIRST_FINAL)
         try:
@@ -193,8 +210,8 @@ class Rehearsal:
                 sent, began_ns = replace(call, key=key), journal.now()
                 done = await perform(journal, client, FIRST_FINAL, node, sent, self.timeout_s)
                 is_late = journal.now() - began_ns >= self.timeout_s * 1e9
-                is_needed = is_late or self.app.methods[call.f] is self.app.set_up
-                if done.outcome is Outcome.INFO or (is_needed and done.outcome is Outcome.FAIL):
+                must_succeed = is_late or self.app.methods[call.f] is self.app.set_up
+                if done.outcome is Outcome.INFO or (must_succeed and done.outcome is Outcome.FAIL):
                     break
         finally:
             await client.close()

@@ -32,12 +32,14 @@ def forget_imports(suspects: Iterable[str]) -> None:
         if str(members.get("__file__")).endswith((".so", ".pyd")):
             packages.discard(_package(name))
     uses = {name: _used_by(members) for name, members in modules.items()}
-    while needed := packages & {
-        package
-        for name, used in uses.items()
-        if _package(name) not in packages and not name.startswith(FILE_PREFIX)
-        for package in used
-    }:
+    while True:
+        needed: set[str] = set()
+        for name, used in uses.items():
+            stays = _package(name) not in packages and not name.startswith(FILE_PREFIX)
+            if stays:
+                needed |= used & packages
+        if not needed:
+            break
         packages -= needed
     for name in modules:
         if _package(name) in packages:

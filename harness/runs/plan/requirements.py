@@ -82,7 +82,10 @@ def pick_runtime(name: str, target: Target | None = None) -> Picked:
 
 
 def _needs_linux_for_servers(target: Target | None) -> str | None:
-    """Outside Linux, nodes can run only images and Debian's packages."""
+    """Why the servers cannot run here, if they need a Linux host. Otherwise None.
+
+    Outside Linux, nodes can run only images and Debian's packages.
+    """
     if isinstance(target, ExternalContainers):
         return None
     if isinstance(target, HasFolders) or not all(it.package for it in programs_of(target)):

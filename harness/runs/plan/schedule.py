@@ -95,6 +95,7 @@ def make_schedule(
 def _planned(
     spec: RunSpec, nemeses: Mapping[str, Nemesis], refusal: Callable[[str], str | None]
 ) -> tuple[FaultStep, ...]:
+    """Plans the faults as one timetable or, if the harness chooses aims, in turns of services."""
     timetable = partial(_timetable, nemeses=nemeses, refusal=refusal)
     if not takes_turns(spec):
         return timetable(spec, aimed_names(spec, nemeses))
@@ -126,25 +127,27 @@ def _timetable(
         return turns[name].plan(streams[name], load_ns, variant)
 
     # A plug-in that chooses the times of its faults itself keeps them.
-    shared = {name: variants[name] for name in turns if type(nemeses[name]).plan is Family.plan}
+    together = {name: variants[name] for name in turns if type(nemeses[name]).plan is Family.plan}
     rng = derive(spec.seed, "schedule")
     steps: tuple[FaultStep, ...] = ()
-    if len(shared) < 2 or (spec.intensity == "brutal" and not spec.optional):
-        shared = {}
+    if len(together) < 2 or (spec.intensity == "brutal" and not spec.optional):
+        together = {}
     elif spec.optional:
         short = partial(plan, load_ns=DRAWN_FOR_NS)
         favoured = WorkloadTraits.of(workload_kind(spec)).strong_faults
         asked = (parse_fault(fault).family for fault in spec.nemeses)  # once for each named variant
-        named = [name for name in asked if name in shared and name not in spec.optional]
-        periods = ranked(rng, shared, nemeses, spec, short, refusal, named, favoured)
+        named = [name for name in asked if name in together and name not in spec.optional]
+        periods = ranked(rng, together, nemeses, spec, short, refusal, named, favoured)
         steps = lay_out(periods, load_ns, spec.intensity, at_least=len(named))
     else:
         nemesis = nemeses[names[0].family]
         nodes = nodes_of(sides_of(names[0].aim, nemesis, spec), nemesis, spec)
-        size = len(nodes if spec.services else spec.node_names)
-        steps = combined(rng, shared, plan, load_ns, size, nemeses)
-    own = [step for name in turns if name not in shared for step in plan(name, variants[name])]
-    steps = thinned(rng, (*steps, *own), spec.intensity) if own else steps
+        node_count = len(nodes if spec.services else spec.node_names)
+        steps = combined(rng, together, plan, load_ns, node_count, nemeses)
+    planned_alone = [
+        step for name in turns if name not in together for step in plan(name, variants[name])
+    ]
+    steps = thinned(rng, (*steps, *planned_alone), spec.intensity) if planned_alone else steps
     for name, stream in streams.items():
         steps = turns[name].completed(steps, stream, load_ns)
     return steps

@@ -68,23 +68,31 @@ class ServiceTurns:
         found[""] = []
         aimed: list[FaultName] = []
         for name in aimed_names(self.spec, self.nemeses):
-            is_users = name.aim and str(name) in self.spec.nemeses
-            (aimed if is_users else found[name.aim]).append(name)
+            is_aimed_by_user = name.aim and str(name) in self.spec.nemeses
+            if is_aimed_by_user:
+                aimed.append(name)
+            else:
+                found[name.aim].append(name)
         found = {aim: names for aim, names in found.items() if names}
-        next(iter(found.values())).extend(dict.fromkeys(aimed))
+        of_first_service = next(iter(found.values()))
+        of_first_service.extend(dict.fromkeys(aimed))
         return found
 
     def long_turns(self, by_aim: Mapping[str, list[FaultName]], load_ns: int) -> Iterator[Period]:
         """The services with data share the load. Each other service gets one fault of each kind."""
         holders = {"", *(service.name for service in data_services(self.spec.services))}
-        timed = [aim for aim in by_aim if aim in holders] or [*by_aim]
+        aims_with_timetable = [aim for aim in by_aim if aim in holders] or [*by_aim]
         load_s = self.spec.time_limit_s
-        share = replace(self.spec, time_limit_s=max(load_s / len(timed), min(load_s, SHARE_S)))
+        share = replace(
+            self.spec, time_limit_s=max(load_s / len(aims_with_timetable), min(load_s, SHARE_S))
+        )
         planned_ns = 0
-        while planned_ns < len(timed) * load_ns:
-            own = replace(share, seed=self.rng.getrandbits(32))
+        while planned_ns < len(aims_with_timetable) * load_ns:
+            round_spec = replace(share, seed=self.rng.getrandbits(32))
             streams = (
-                self._periods(own, names) if aim in timed else map(self._short, names)
+                self._periods(round_spec, names)
+                if aim in aims_with_timetable
+                else map(self._short, names)
                 for aim, names in by_aim.items()
             )
             for period in interleave(*streams):
@@ -100,21 +108,23 @@ class ServiceTurns:
         """Makes passes over all services until the faults without conditions fill the load."""
         spec = self.spec
         named = [parse_fault(name) for name in spec.nemeses if name not in spec.optional]
-        whole = [FaultName(name) for name in spec.optional if self._traits(name).sees_all_services]
+        of_whole_system = [
+            FaultName(name) for name in spec.optional if self._traits(name).sees_all_services
+        ]
         strongest = [FaultName(name, None, EACH) for name in STRONGEST if name in spec.optional]
         tested = [service for service in by_priority(spec) if service.name not in spec.trusted]
         clusters = [self._own(one, is_cluster=True) for one in tested if len(one.nodes) > 2]
         singles = [self._own(service, is_cluster=False) for service in tested]
-        certain_ns = 0
-        while certain_ns < load_ns:
-            strong = [*self._turns([*strongest[:1], *whole]), *self._turns(strongest[1:])]
+        unconditional_ns = 0
+        while unconditional_ns < load_ns:
+            strong = [*self._turns([*strongest[:1], *of_whole_system]), *self._turns(strongest[1:])]
             turns = [
                 *self._turns(named),
-                *interleave(*(islice(own, len(strong)) for own in clusters), strong),
-                *interleave(*(islice(own, OTHERS) for own in singles)),
+                *interleave(*(islice(periods, len(strong)) for periods in clusters), strong),
+                *interleave(*(islice(periods, OTHERS) for periods in singles)),
             ]
-            certain = sum(not period[0].fault.only_if for period in turns)
-            certain_ns += FAULT_NS * max(1, certain)
+            unconditional = sum(not period[0].fault.only_if for period in turns)
+            unconditional_ns += FAULT_NS * max(1, unconditional)
             yield from turns
 
     def _traits(self, name: str) -> NemesisTraits:

@@ -57,7 +57,11 @@ def _marked(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
 
 
 def as_found(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
-    """The options with the services as their start has shown them."""
+    """The options with the services as their start has shown them.
+
+    The nodes of a Compose file lose their services if they turn out to be one cluster, unless an
+    option names a service.
+    """
     if len(spec.services) < 2:
         return spec
     aims = {name for fault in spec.asked_nemeses for name in names_in(parse_fault(fault).aim)}
@@ -111,7 +115,10 @@ def _is_peer(single: Service, other: Service) -> bool:
 
 
 def _with_default(spec: RunSpec) -> tuple[Service, ...]:
-    """Before the start, the default services were a guess from the number of their nodes."""
+    """Chooses the default services again, preferring the stores that clients call.
+
+    Before the start, they were a guess from the number of their nodes.
+    """
     default = [service for service in spec.services if service.is_default]
     stores = [service for service in data_services(spec.services) if service.serves_clients]
     if stores and not any(service.serves_clients for service in default):
@@ -124,7 +131,7 @@ def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
     """Describes the services of these nodes, and what was chosen for them."""
     services = [service for service in spec.services if service.nodes[0] in nodes]
     yield "services " + ", ".join(
-        f"{service.name} ({' '.join(service.nodes)})" if service.nodes[1:] else service.name
+        f"{service.name} ({' '.join(service.nodes)})" if len(service.nodes) > 1 else service.name
         for service in services
     )
     named = (
@@ -133,7 +140,8 @@ def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
     if len(in_turn(spec)) > 1 and not all(name.aim for name in named):
         yield "a named fault hits each service in turn (narrow it with FAULT@SERVICE or --trusted)"
     asked = [parse_fault(fault).aim for fault in spec.asked_nemeses]
-    for service in (service for service in services if spec.compose and service.nodes[1:]):
+    groups = [service for service in services if spec.compose and len(service.nodes) > 1]
+    for service in groups:
         for aim in dict.fromkeys(asked):
             if service.name in names_in(aim) and means_node(service, aim):
                 yield f"in @{aim}, {service.name} is one node, not its whole service"

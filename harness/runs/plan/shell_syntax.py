@@ -53,7 +53,10 @@ def check_commands(spec: RunSpec) -> None:
 
 
 def _misspelt(words: list[str], known: tuple[str, ...]) -> Iterator[str]:
-    """In quotes, braces usually belong to the program, unless they resemble a placeholder."""
+    """Yields each name in braces that looks like a placeholder, but is none.
+
+    In quotes, braces usually belong to the program, unless they resemble a placeholder.
+    """
     for word in words:
         unquoted = QUOTED.sub("_", word)
         for match in _BRACES.finditer(word):

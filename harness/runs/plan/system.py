@@ -108,9 +108,10 @@ class System(Hosting):
         super().__init__(spec)
         workload = plugins.workload(spec.workload)  # The client may have its new functions.
         app = self.application = WorkloadTraits.of(workload).application
-        is_own = spec.client == spec.workload
-        self.caller = app.kind if app and is_own else plugins.client(spec.client)
-        self.client, self._own_caller = self._client(), self.caller
+        is_own_client = spec.client == spec.workload
+        self.caller = app.kind if app and is_own_client else plugins.client(spec.client)
+        self.client = self._client()
+        self._own_caller = self.caller
         if app and self.client is ClientKind.CLASS:
             self.caller = client_class(app, cast(type, self.caller))
         model = getattr(workload, "model", None)
@@ -122,7 +123,9 @@ class System(Hosting):
         self._workloads: dict[str, list[str]] = {}
 
     def _client(self) -> ClientKind:
-        spec, has_servers = self.spec, self.servers is not Servers.BUILT_IN
+        """Decides what calls the system. Raises UsageError if a client or a server is missing."""
+        spec = self.spec
+        has_servers = self.servers is not Servers.BUILT_IN
         if self.application and (spec.maelstrom or not has_servers) and not self.remote:
             raise UsageError(
                 f"{self.application.name} has no system to call. Pass --sql, --server or "
@@ -164,7 +167,10 @@ class System(Hosting):
         return found
 
     def _names(self, workload: object) -> FreshNames:
-        """Keys stay as they are only if no data of the user can be in their place."""
+        """Decides which keys the system gets for those of the workload.
+
+        Keys stay as they are only if no data of the user can be in their place.
+        """
         if self.client is ClientKind.SQL and not self.application:
             return UNCHANGED  # The tables are those of the harness.
         if self.keeps_data:
@@ -181,9 +187,11 @@ class System(Hosting):
         return FreshNames.draw(self.spec.seed)
 
     def _target(self, spec: RunSpec, model: str | None, probe: Call | None) -> Target:
+        """Creates a target. Raises UsageError if it does not use one of the given options."""
         name = "custom" if self.caller else spec.target
         kind: Any
-        if is_sql := self.client is ClientKind.SQL:
+        is_sql = self.client is ClientKind.SQL
+        if is_sql:
             kind = sql_databases().target_class(for_application=bool(self.application))
         else:
             kind = plugins.load("targets", name)
@@ -244,8 +252,13 @@ class System(Hosting):
             raise UsageError(f"Target {name} does not use {flag}. Remove it, or pass --client.")
         if self.servers.are_external:  # Runtimes and plug-ins ask for ExternalContainers.
             names = () if self.remote else spec.containers
-            found = Containers(spec.compose, names, spec.upgrade, spec.data, spec.share)
-            cast(ExternalContainers, target).containers = found
+            cast(ExternalContainers, target).containers = Containers(
+                compose=spec.compose,
+                names=names,
+                upgrade=spec.upgrade,
+                data=spec.data,
+                share=spec.share,
+            )
         return target
 
     def _route_calls(self, target: Any) -> None:
@@ -316,7 +329,8 @@ class System(Hosting):
             self.spec = with_services(spec, services)
             cast(CustomTarget, self.target).node_services = self.spec.services
             return self.spec
-        if isinstance(runtime := self.runtime, OnOtherMachines):
+        runtime = self.runtime
+        if isinstance(runtime, OnOtherMachines):
             names = runtime.node_names()
         elif isinstance(runtime, AcceptsExternalContainers):
             names = runtime.nodes_of(cast(ExternalContainers, self.target).containers, spec.names)
@@ -332,8 +346,12 @@ class System(Hosting):
         return replace(spec, nodes=len(names), names=names)
 
     def _compose_services(self) -> tuple[Service, ...]:
-        """Empty if the nodes are one group. The clients of built-in targets know only that."""
-        spec, find = self.spec, RuntimeTraits.of(self.runtime).find_services
+        """The services of the Compose file. Empty if the nodes are one group.
+
+        The clients of built-in targets know only one group.
+        """
+        spec = self.spec
+        find = RuntimeTraits.of(self.runtime).find_services
         is_asked = bool(spec.entry or spec.trusted)
         if not (spec.compose and find and (self.caller or self.urls)):
             if is_asked:
@@ -360,7 +378,8 @@ class System(Hosting):
             yield from service_notes(spec, nodes)
         elif self.finds_nodes:
             why = runtime.why_nodes if isinstance(runtime, ExplainsNodes) else ""
-            yield f"nodes {' '.join(nodes)}{why and ': '}{why} (choose others with --nodes)"
+            reason = f": {why}" if why else ""
+            yield f"nodes {' '.join(nodes)}{reason} (choose others with --nodes)"
 
     # -- workloads and checks -------------------------------------------------------------------
 
@@ -429,7 +448,8 @@ class System(Hosting):
         family, variant = variant_of(fault)
         nemesis = plugins.nemesis(family)
         unfit = nemesis.unfit(self.target, simulated=self.simulated)
-        if unfit := unfit or NemesisTraits.of(nemesis).unfit_variant(self.target, variant):
+        unfit = unfit or NemesisTraits.of(nemesis).unfit_variant(self.target, variant)
+        if unfit:
             return f"target {self.target.name}: {unfit}"
         capability = capability_of(nemesis, variant)
         if capability == "clock" and self.spec.needs_synchronized_clocks:
@@ -471,12 +491,15 @@ class System(Hosting):
         check_programs(self.runtime, self.target, own_servers=not self.finds_nodes)
         for fault in faults:
             if reason := self.refusal(fault):
-                able = [it for it, why in self.faults(variant_of(fault)[0]).items() if not why]
-                rest = ",".join(it for it in faults if not self.refusal(it)) or "none"
-                use = f"To run without it, pass --nemesis {rest}"
-                use += ". Or pass --runtime sim" if self._simulation_has(fault) else ""
-                use = f"Use {' or '.join(able)}" if able else use
-                raise EnvironmentFailure(f"Nemesis {fault} does not work here: {reason}. {use}.")
+                family, _ = variant_of(fault)
+                working = [name for name, why in self.faults(family).items() if not why]
+                rest = ",".join(other for other in faults if not self.refusal(other)) or "none"
+                advice = f"To run without it, pass --nemesis {rest}"
+                if self._simulation_has(fault):
+                    advice += ". Or pass --runtime sim"
+                if working:
+                    advice = f"Use {' or '.join(working)}"
+                raise EnvironmentFailure(f"Nemesis {fault} does not work here: {reason}. {advice}.")
 
     def _simulation_has(self, fault: str) -> bool:
         """Whether this system can be simulated, and the fault would work there."""

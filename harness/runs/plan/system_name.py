@@ -39,18 +39,20 @@ def stable_name(spec: RunSpec) -> str:
 
 
 def _name(spec: RunSpec, *, is_for_ids: bool) -> str:
+    """The first candidate that is not vague. For ids, the checkout and its parents are skipped."""
     if spec.sql and spec.target == REFERENCE:
         return sql_databases().dialect(spec.sql).title
     if not spec.client or spec.target != REFERENCE:
         return spec.target
-    names, checkout = [], Path(os.sep)
-    for one in _candidates(spec, is_for_ids=is_for_ids):
-        if isinstance(one, str):
-            names.append(one)
-        elif is_for_ids and (one in checkout.parents or _holds_checkout(one)):
-            checkout = one
+    names = []
+    checkout = Path(os.sep)
+    for candidate in _candidates(spec, is_for_ids=is_for_ids):
+        if isinstance(candidate, str):
+            names.append(candidate)
+        elif is_for_ids and (candidate in checkout.parents or _holds_checkout(candidate)):
+            checkout = candidate
         else:
-            names.append(one.name)
+            names.append(candidate.name)
     return next((name for name in names if not _VAGUE.fullmatch(name)), "system")
 
 
@@ -62,6 +64,7 @@ def _holds_checkout(folder: Path) -> bool:
 
 
 def _candidates(spec: RunSpec, *, is_for_ids: bool) -> Iterator[str | Path]:
+    """Yields possible names of the system, the best first. A path stands for a folder's name."""
     if spec.compose:
         yield from _folders(first_path(spec.compose).resolve())
     elif spec.kubernetes.lower().endswith((".yaml", ".yml", ".json")) or spec.pid_file:
@@ -90,6 +93,7 @@ def _without_launcher_folder(word: str) -> str:
 
 
 def _of_command(program: str, *arguments: str) -> Iterator[str | Path]:
+    """Yields possible names from a command: its module, its files, and the first one's folders."""
     if re.match(r"\w+=", program):  # Its value may be a secret, which must not become the name.
         raise UsageError(
             "A server's command is not run by a shell. Put `env` before its variables."
@@ -99,10 +103,11 @@ def _of_command(program: str, *arguments: str) -> Iterator[str | Path]:
     if not _LAUNCHER.fullmatch(Path(program).name):
         files = [Path(program), *(it for it in files if os.access(it, os.X_OK))]
     elif arguments[:1] == ("-m",):
-        yield from "".join(arguments[1:2]).split(".")[::-1]
-    yield from (it.stem for it in files if not _LAUNCHER.fullmatch(it.name))
-    for file in files[:1]:
-        yield from _folders(file)
+        module = "".join(arguments[1:2])
+        yield from reversed(module.split("."))
+    yield from (file.stem for file in files if not _LAUNCHER.fullmatch(file.name))
+    if files:
+        yield from _folders(files[0])
 
 
 def _folders(file: Path) -> tuple[Path, Path]:

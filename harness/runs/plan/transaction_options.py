@@ -60,7 +60,8 @@ def levels(spec: RunSpec, model: str | None, *, is_sql: bool) -> dict[str, str]:
         level = level or (SERIALIZABLE if is_sql else "")
         # Linearizability is a promise about single objects, so it must be translated.
         if promise == LINEARIZABLE and "promise" in spec.given:
-            promise = STRICT_SERIALIZABLE if level or spec.client else promise
+            if level or spec.client:
+                promise = STRICT_SERIALIZABLE
         elif promise == LINEARIZABLE and level:
             if is_sql and not spec.sql and level == REPEATABLE_READ:
                 raise UsageError(

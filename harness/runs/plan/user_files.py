@@ -91,10 +91,12 @@ def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
         file.source(redactor)
     # A variable with any name is a secret if it is used as one.
     texts = [spec.server, *(file.text for file in files if not CODE.fullmatch(file.path.suffix))]
-    for text in (text for text in texts if "$" in text):
+    for text in texts:
+        if "$" not in text:
+            continue
+        without_defaults = re.sub(r"(\$\{\w+):?[-?][^}]*", r"\1", text)  # ${A:-b} becomes ${A}
         for variables in (os.environ, dict(_ASSIGNMENT.findall("\n".join(texts)))):
-            template = Template(re.sub(r"(\$\{\w+):?[-?][^}]*", r"\1", text))
-            redactor.configuration(template.safe_substitute(variables))
+            redactor.configuration(Template(without_defaults).safe_substitute(variables))
     # A plain word may still turn out to be the name of the system.
     REMEMBERED.update(secret for secret in redactor.known if not PLAIN.fullmatch(secret))
     return files, redactor
@@ -108,7 +110,9 @@ def quoted_code(files: Iterable[File], logs: Iterable[Path]) -> set[str]:
     texts = (file.text for file in files if CODE.fullmatch(file.path.suffix))
     lines = {line.strip() for text in texts for line in text.splitlines() if _STRING.search(line)}
     found: set[str] = set()
-    for log in logs if lines else ():
+    if not lines:
+        return found
+    for log in logs:
         with suppress(OSError), log.open(encoding="utf-8", errors="replace") as output:
             found |= lines.intersection(map(str.strip, output))
     return found
@@ -142,7 +146,9 @@ def _named(option: str) -> Iterator[Path]:
 
 
 def _with_neighbours(paths: list[Path], part: str) -> Iterator[File]:
-    named, seen = {*paths}, set[Path]()
+    """Yields the files at ``paths``, and those that they name. The list grows during the loop."""
+    named = {*paths}
+    seen: set[Path] = set()
     for path in paths:
         # Path.is_file would raise an error for a word that is too long to be a path.
         if not os.path.isfile(path) or path.resolve() in seen:  # noqa: PTH113
@@ -154,12 +160,15 @@ def _with_neighbours(paths: list[Path], part: str) -> Iterator[File]:
                 return
             yield file
             # The source of a server would lead to its whole project.
-            is_deep = part == SERVER and path not in named and CODE.fullmatch(path.suffix)
-            if file.kind is Kind.OWNER_ONLY or (file.kind is Kind.ORDINARY and not is_deep):
+            is_server_source = part == SERVER and path not in named and CODE.fullmatch(path.suffix)
+            if file.kind is Kind.OWNER_ONLY or (
+                file.kind is Kind.ORDINARY and not is_server_source
+            ):
                 paths += _neighbours(file)
 
 
 def _neighbours(file: File) -> Iterator[Path]:
+    """Yields the paths in a file's folder that the file may import or name."""
     folder = file.path.parent
     for module in file.imports:
         yield folder / f"{module.strip('.').replace('.', '/')}.py"
@@ -191,10 +200,12 @@ def _read(path: Path, part: str) -> File | None:
     text = raw.decode(errors="replace").replace("\r\n", "\n")
     if is_private(path):
         return File(path, part, text, Kind.OWNER_ONLY)
-    known = CODE.fullmatch(path.suffix) or CONFIGURATION.fullmatch(path.name) or text[:2] == "#!"
-    private = (
-        not known
-        or re.fullmatch(r"\s*[^\s=:]+=*\s*", text)
+    is_known_type = (
+        CODE.fullmatch(path.suffix) or CONFIGURATION.fullmatch(path.name) or text.startswith("#!")
+    )
+    is_opaque = (
+        not is_known_type
+        or re.fullmatch(r"\s*[^\s=:]+=*\s*", text)  # a single word, such as a password
         or _PRIVATE.search(f"{path.name} {path.resolve().name}")
     )
-    return File(path, part, text, Kind.OPAQUE if private else Kind.ORDINARY)
+    return File(path, part, text, Kind.OPAQUE if is_opaque else Kind.ORDINARY)

@@ -21,12 +21,16 @@ class Turns:
     """Plans the faults of one nemesis."""
 
     def __init__(self, nemesis: Nemesis, variants: Sequence[FaultName], spec: RunSpec) -> None:
-        self._nemesis, self._variants, self._spec = nemesis, variants, spec
+        self._nemesis = nemesis
+        self._variants = variants
+        self._spec = spec
         self._turns = cycle(variants)
-        sides = sides_of(variants[0].aim, nemesis, spec)
-        is_aimed = variants[0].aim and str(variants[0]) in spec.nemeses
-        is_plain = len(variants) == 1 and not (is_aimed or variants[0].values) and len(sides) < 2
-        self.label = variants[0].variant if is_plain else ",".join(map(str, variants))
+        first = variants[0]
+        sides = sides_of(first.aim, nemesis, spec)
+        is_aimed_by_user = first.aim and str(first) in spec.nemeses
+        hits_link = len(sides) > 1
+        is_plain = len(variants) == 1 and not (is_aimed_by_user or first.values or hits_link)
+        self.label = first.variant if is_plain else ",".join(map(str, variants))
         """The only variant, or a text that equals no variant. So schedules prefer none."""
 
     def plan(self, rng: Random, load_ns: int, variant: str | None) -> tuple[FaultStep, ...]:

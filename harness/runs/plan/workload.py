@@ -41,12 +41,17 @@ def make_workload(spec: RunSpec, target: Target | None = None) -> Workload:
     """
     kind = workload_kind(spec)
     functions = target.functions if isinstance(target, HasFunctions) else kind.functions
-    lacking = kind.functions - functions
-    shape = spec.txn_length, spec.txn_keys, spec.txn_contention, spec.txn_reads
-    short_keys = TargetTraits.of(target).short_keys
-    data = spec.dataset == LARGE, isinstance(target, HasFunctions) and "delete" in functions
     options = WorkloadOptions(
-        spec.called_nodes, spec.concurrency, lacking, *shape, short_keys, *data
+        nodes=spec.called_nodes,
+        concurrency=spec.concurrency,
+        lacking=kind.functions - functions,
+        txn_length=spec.txn_length,
+        txn_keys=spec.txn_keys,
+        txn_contention=spec.txn_contention,
+        txn_reads=spec.txn_reads,
+        short_keys=TargetTraits.of(target).short_keys,
+        is_large=spec.dataset == LARGE,
+        can_delete=isinstance(target, HasFunctions) and "delete" in functions,
     )
     made: Workload = kind(derive(spec.seed, f"workload/{spec.workload_name}"), options)
     try:
