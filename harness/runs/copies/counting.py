@@ -71,10 +71,13 @@ class Counting:
             self.refusal = await trial.refusal(plan.called_nodes, table)
             if self.refusal == REFUSED or await exited_nodes(cluster):
                 raise MarksRefused(REFUSED)
-        for node in () if self.refusal else cluster.nodes:
+        if self.refusal:
+            return
+        for node in cluster.nodes:
             with suppress(HarnessError):  # A container may have no data folder.
                 await disks.watch_marks(node)
-                self._watched[node], self.table = disks, table
+                self._watched[node] = disks
+                self.table = table
 
     async def end(self) -> SeenMarks:
         """What the disks have seen."""

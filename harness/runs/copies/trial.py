@@ -43,9 +43,12 @@ class Trial:
 
     async def refusal(self, nodes: Sequence[str], table: MarkTable) -> str:
         """Why the values must stay small. Empty if they can have marks."""
-        for node in nodes if self._f else ():  # The followers of many systems refuse all calls.
+        if not self._f:
+            return UNTRIED
+        for node in nodes:  # The followers of many systems refuse all calls.
             async with self._connected(node) as client:
-                if await self._store(client, None, SMALL):
+                is_stored = await self._store(client, old=None, new=SMALL)
+                if is_stored:
                     return await self._try(node, client, table)
         return UNTRIED
 
@@ -58,9 +61,10 @@ class Trial:
             await client.close()
 
     async def _try(self, node: str, client: Client, table: MarkTable) -> str:
+        """Fills the key with long values and reads them. Returns the refusal, or an empty text."""
         # These values are beyond all marks, so no disk counts them.
         length = LENGTHS[self._f]
-        values = (table.sent(MARKS.stop + 1 + place, 8) for place in range(2 * length))
+        values = (table.sent(MARKS.stop + 1 + place, number=8) for place in range(2 * length))
         await self._fill(client, values, ALONE_S)
         if self._has_failed:
             return REFUSED
@@ -77,10 +81,12 @@ class Trial:
         return await self._read(client)
 
     async def _fill(self, client: Client, values: Iterator[int], limit_s: float) -> None:
+        """Stores values until the key has enough of them, a call fails, or the time is up."""
         now = asyncio.get_running_loop().time
         until = now() + limit_s
         for value in values:
-            if not await self._store(client, SMALL, value):
+            is_stored = await self._store(client, old=SMALL, new=value)
+            if not is_stored:
                 self._has_failed = True
                 return
             self._stored.add(value)
@@ -88,6 +94,7 @@ class Trial:
                 return
 
     async def _read(self, client: Client) -> str:
+        """Returns an empty text once a read has all stored values. Otherwise the refusal."""
         for _ in range(READS):  # A read may lag.
             done = await self._call(client, Call("read", KEY))
             if done.outcome is not Outcome.OK:

@@ -41,8 +41,9 @@ class MarkTable:
         return mark + TENTH_DIGIT * (1 + number % 9) if self._are_texts else mark
 
     def marked(self, key: Value, number: int) -> int:
-        """The same for any value of a key. It is always the same."""
-        if (name := label(key, number)) not in self.marks:
+        """What the client gets for a number of a key. The first use gives the number its mark."""
+        name = label(key, number)
+        if name not in self.marks:
             if len(self.marks) == len(MARKS) or number == 0:
                 return number
             mark = self.marks[name] = MARKS[len(self.marks)]

@@ -42,7 +42,10 @@ class CheckedCalls:
                 "Checked calls need a workload, and a client with its methods. Start the cluster "
                 "with an option such as workload='register'."
             )
-        self._cluster, self._system, self._spec, self._journal = cluster, system, spec, journal
+        self._cluster = cluster
+        self._system = system
+        self._spec = spec
+        self._journal = journal
         self._workload = make_workload(spec, system.target)
         self._make_client = system.wrapped(system.target.client)
         self._processes = count()
@@ -76,7 +79,8 @@ class CheckedCalls:
             done = await (self._make(node, call) if self._is_checked else self.send(node, call))
             if is_answer(done.outcome, done.error):
                 return done
-            is_refused, function = done.outcome is Outcome.FAIL, call.function
+            is_refused = done.outcome is Outcome.FAIL
+            function = call.function
             can_repeat = is_refused or function.reads or function.idempotent or self._is_checked
             if not can_repeat or time.monotonic() > until:
                 raise AssertionError(
@@ -88,12 +92,14 @@ class CheckedCalls:
             await asyncio.sleep(RETRY_S)
 
     async def _make(self, node: str, call: Call) -> Operation:
+        """Makes a call with an idle or a new client. After an unknown outcome, it is closed."""
         if self._idle[node]:
             process, client = self._idle[node].pop()
         else:
             process = next(self._processes)
             client = self._make_client(self._cluster, node, process)
-        is_usable, timeout_s = False, self._spec.operation_timeout_s
+        is_usable = False
+        timeout_s = self._spec.operation_timeout_s
         try:
             done = await perform(self._journal, client, process, node, call, timeout_s)
             is_usable = done.outcome is not Outcome.INFO
@@ -112,7 +118,9 @@ class CheckedCalls:
         Raises:
             AssertionError: a check has found a violation, or too little is known for a verdict.
         """
-        script = Script((), (), tuple(("", self._allowed(call)) for call in final))
+        script = Script(
+            clients=(), calls=(), final=tuple(("", self._allowed(call)) for call in final)
+        )
         self._is_checked = True
         await asyncio.gather(*self._tasks)
         await self._read(script)
@@ -171,6 +179,7 @@ def why_untested(operations: Iterable[Operation], faults: Sequence[FaultRecord])
 def _problems(
     results: Sequence[CheckResult], evidence: Evidence, final: Sequence[Call]
 ) -> Iterable[str]:
+    """Yields a line for each violation, each check that gave up, and what was not tested."""
     for result in results:
         if result.verdict is Verdict.INVALID or result.limit:
             sentence = result.anomalies[0].sentence if result.anomalies else result.reason

@@ -79,11 +79,14 @@ class ScriptedFaults:
     """
 
     def __init__(self, cluster: Cluster, system: System, spec: RunSpec, *, has_disks: bool) -> None:
-        self._cluster, self.system, self.spec = cluster, system, spec
+        self._cluster = cluster
+        self.system = system
+        self.spec = spec
         self.target = system.target
         self._has_disks = has_disks
         self._lasting: set[InjectedFault] = set()
-        self.journal, self.claims = Journal(self._note), ReferenceCounts()
+        self.journal = Journal(self._note)
+        self.claims = ReferenceCounts()
         self.records: dict[str, FaultRecord] = {}
         self._numbers = count(1)
         self._begun: dict[str, asyncio.Future[None]] = {}
@@ -129,7 +132,9 @@ class ScriptedFaults:
         return replace(self.spec, services=()) if hits_all else self.spec
 
     def _plan(self, fault: str, number: int) -> tuple[Nemesis, FaultStep]:
-        name, system = parse_fault(fault), self.system
+        """Plans the test's fault with this number. Raises an error if it cannot be injected."""
+        name = parse_fault(fault)
+        system = self.system
         if "," in fault or name.aim == EACH or fault in ("all", "none"):
             raise UsageError(f"{fault}: inject() takes one fault with one aim, such as kill@n1.")
         nemesis = make_nemeses((fault,))[name.family]

@@ -18,6 +18,8 @@ from pathlib import Path
 from harness.runtime.programs import run
 
 LIMIT_S = 5.0
+_MOST_PATHS = 8
+"""The packages of at most this number of files are looked up."""
 _OF_DETECTORS = b"san_init", b"__ubsan_handle", b"vgpreload"
 
 
@@ -34,7 +36,7 @@ def writers_of(log: Path) -> Iterator[Process]:
     """The processes of this host whose output goes to a node's log, the oldest first."""
     for folder in sorted(Path("/proc").glob("[0-9]*"), key=lambda it: int(it.name)):
         with suppress(OSError):  # It has ended, or belongs to another user.
-            outputs = (folder / "fd" / number for number in "12")
+            outputs = (folder / "fd" / number for number in ("1", "2"))  # stdout and stderr
             # A server may know its home by another path.
             if any(link.readlink().name == log.name and link.samefile(log) for link in outputs):
                 argv = (folder / "cmdline").read_text("utf-8", "replace").rstrip("\0").split("\0")
@@ -56,13 +58,13 @@ def has_detector(program: Path) -> bool:
 
 def of_processes(processes: Iterable[Process]) -> Iterator[str]:
     """The packages of programs, and of the scripts and archives in their arguments."""
-    paths = (
-        Path(path).resolve()
-        for it in processes
-        for path in (*":".join(it.argv[1:]).split(":"), str(it.program))
-        if path.startswith("/") and os.path.isfile(path)  # noqa: PTH113
-    )
-    for path in [*dict.fromkeys(paths)][:8]:
+    paths: list[Path] = []
+    for process in processes:
+        arguments = ":".join(process.argv[1:]).split(":")  # A colon also separates a list of paths.
+        for word in (*arguments, str(process.program)):
+            if word.startswith("/") and os.path.isfile(word):  # noqa: PTH113
+                paths.append(Path(word).resolve())
+    for path in [*dict.fromkeys(paths)][:_MOST_PATHS]:
         if package := _of_conda(path) or _of_debian(path):
             yield package
 
@@ -77,7 +79,7 @@ def _of_conda(path: Path) -> str:
 
 
 def _of_debian(path: Path) -> str:
-    """Empty for the packages that every machine has, such as that of the shell."""
+    """The Debian package of a file. Empty if it has none, or one that every machine has."""
     name = run(["dpkg-query", "--search", str(path)], LIMIT_S).stdout.partition(": ")[0]
     form = "--showformat=${Priority} ${Package} ${Version} (deb)"
     shown = name and run(["dpkg-query", "--show", form, name], LIMIT_S).stdout

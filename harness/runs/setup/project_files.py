@@ -81,27 +81,37 @@ def named_paths(spec: RunSpec) -> list[Path]:
         words += [option.partition(":")[0], *re.findall(r"""["']([^"']+)["']""", option)]
         words += _WORD.findall(option)
     named = [path for word in dict.fromkeys(words) for path in _meanings(word, Path.cwd())]
-    return [*dict.fromkeys((*named, *(one for path in named for one in _programs_in(path))))]
+    programs = [program for path in named for program in _programs_in(path)]
+    return [*dict.fromkeys((*named, *programs))]
 
 
 def _meanings(word: str, folder: Path) -> Iterator[Path]:
-    """A link stays a link, because a new version often only gets another target."""
+    """Yields the path in ``folder``, or else the program on the PATH, that a word names.
+
+    A link stays a link, because a new version often only gets another target.
+    """
     path = Path(os.path.normpath(folder / word))
     if os.path.exists(path) and not any(map(path.is_relative_to, _OF_THE_KERNEL)):  # noqa: PTH110
         # A word such as "." or "/tmp" names a place to work in.
-        yield from [] if folder.is_relative_to(path) else [path]
+        if not folder.is_relative_to(path):
+            yield path
     elif "/" not in word and (program := shutil.which(word)):
         yield Path(program)
 
 
 def _programs_in(script: Path) -> Iterator[Path]:
-    """A start script often runs a build that git ignores, or an installed server."""
+    """Yields the programs that a shell script names.
+
+    A start script often runs a build that git ignores, or an installed server.
+    """
     text = ""
     with suppress(OSError, UnicodeDecodeError):
         if script.is_file() and script.stat().st_size <= LARGEST_SCRIPT_BYTES:
             text = script.read_text("utf-8")
     is_shell = script.suffix == ".sh" or re.match(r"#!.*sh\b", text)
-    for word in dict.fromkeys(_WORD.findall(text)) if is_shell else ():
+    if not is_shell:
+        return
+    for word in dict.fromkeys(_WORD.findall(text)):
         # A script names its own folder in many ways, such as $here/ and $(dirname $0)/.
         for name in (word, word.partition("/")[2]):
             paths = (*_meanings(name, script.parent), *_meanings(name, Path.cwd()))

@@ -77,9 +77,12 @@ class SetupRecorder:
         if (ending, results) != (record.ending, record.results):
             _try(record, partial(save_judgement, self._folder, ending, results, record.digest))
         setup = Setup(
-            tuple(it.source(redactor) for it in self._files),
-            {ascii(it.program.name)[1:-1]: it.stamp for it in self._processes},
-            self._wall_ns,
+            files=tuple(file.source(redactor) for file in self._files),
+            programs={
+                ascii(process.program.name)[1:-1]: process.stamp  # without the quotes of ascii()
+                for process in self._processes
+            },
+            wall_ns=self._wall_ns,
             has_detector=any(packages.has_detector(one.program) for one in self._processes),
         )
         if record.ending.exit_code is ExitCode.VIOLATION:
@@ -99,11 +102,12 @@ class SetupRecorder:
         return record
 
     def _in_full(self, setup: Setup, redactor: Redactor) -> Setup:
+        """Adds what the report of a violation needs: the code, the commands and the packages."""
         spec = self._plan.spec
         # A script of the user may pass a secret in any argument.
-        supplied = [] if spec.server or spec.plugins else self._processes[:1]
+        shown_processes = [] if spec.server or spec.plugins else self._processes[:1]
         commands = (
-            shlex.join(it.argv).replace(f"{self._folder.resolve()}/", "") for it in supplied
+            shlex.join(it.argv).replace(f"{self._folder.resolve()}/", "") for it in shown_processes
         )
         images = packages.of_compose(self._folder / "compose.json")
         modules = (name for it in self._files if it.part == CLIENT for name in it.imports)

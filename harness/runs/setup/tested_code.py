@@ -70,25 +70,27 @@ def code_now(specs: Iterable[RunSpec], config: Path | None = None) -> Code:
     """The code that runs with these options would test. The file ``config`` has only options."""
     systems = _each_system_once(specs)
     config = config or Path(next((spec.config for spec in systems), "") or CONFIG)
-    folder, parts = config.parent.resolve(), dict[str, str]()
+    folder = config.parent.resolve()
+    parts: dict[str, str] = {}
     named = [path for spec in systems for path in named_paths(spec)]
     repository = repository_of(folder)
     # Without either, the current folder has nothing to do with the system.
-    lists = [(folder, project_files(folder))] if repository or named else []
+    listings = [(folder, project_files(folder))] if repository or named else []
     for spec in systems:
         # If this machine lacks something, the runs say so, or take place on another one.
         with suppress(HarnessError):
-            parts |= _add_unnamed(System(spec), named, lists)
-    lists += [(path, files_in(path) if path.is_dir() else iter([path])) for path in named]
+            parts |= _add_unnamed(System(spec), named, listings)
+    listings += [(path, files_in(path) if path.is_dir() else iter([path])) for path in named]
     files: dict[Path, None] = {}
-    for top, listed in lists:
-        if len(found := [*islice(listed, MOST_FILES + 1)]) > MOST_FILES:
+    for top, listed in listings:
+        found = [*islice(listed, MOST_FILES + 1)]
+        if len(found) > MOST_FILES:
             name = f"perhaps {path_words(top)}, which has over {MOST_FILES:,} files,"
             parts[clean(name)] = secrets.token_hex(6)
         else:
             files |= dict.fromkeys(found)
-    for options in (folder / config.name, folder / ACCEPTED, Path(ACCEPTED).absolute()):
-        files.pop(options, None)
+    for options_file in (folder / config.name, folder / ACCEPTED, Path(ACCEPTED).absolute()):
+        files.pop(options_file, None)
     if named:
         parts["the installed Python packages"] = digest_of(_packages())
     public = {*tracked(repository)} if repository else set()
@@ -120,7 +122,10 @@ def _each_system_once(specs: Iterable[RunSpec]) -> list[RunSpec]:
 def _add_unnamed(
     system: System, named: list[Path], lists: list[tuple[Path, Iterator[Path]]]
 ) -> dict[str, str]:
-    """Adds the files that no option names. Returns the digests of the parts that are no files."""
+    """Adds the files that no option names to ``named`` and ``lists``.
+
+    Returns the digests of the parts that are no files, by their descriptions.
+    """
     spec = system.spec
     if system.servers is Servers.COMPOSE:
         from harness.runtime.docker import compose_config, origins  # Few runs need them.
@@ -138,16 +143,22 @@ def _add_unnamed(
 
 
 def _versions(files: Iterable[Path], public: set[Path]) -> Iterator[tuple[str, str]]:
-    """With the digest of a short secret, anyone who has the results could guess it."""
-    left = MOST_READ_BYTES
+    """Yields the name of each file with a digest of its content, or with its size and time.
+
+    A file outside ``public`` that may be a secret gets no digest, because anyone who has the
+    results could guess a short secret from it.
+    """
+    bytes_left = MOST_READ_BYTES
     for path in files:
         with suppress(OSError):  # git also lists deleted files.
-            if stat.S_ISREG((status := path.stat()).st_mode):
-                version = f"{status.st_size} {status.st_mtime_ns}"
-                if status.st_size <= left and (path in public or not may_be_secret(path)):
-                    left -= status.st_size
-                    version = _content(path, status.st_ino, status.st_ctime_ns)
-                yield clean(path_words(path)), version
+            status = path.stat()
+            if not stat.S_ISREG(status.st_mode):
+                continue
+            version = f"{status.st_size} {status.st_mtime_ns}"
+            if status.st_size <= bytes_left and (path in public or not may_be_secret(path)):
+                bytes_left -= status.st_size
+                version = _content(path, status.st_ino, status.st_ctime_ns)
+            yield clean(path_words(path)), version
 
 
 @lru_cache(maxsize=MOST_FILES)
@@ -168,7 +179,10 @@ def digest_of(value: object) -> str:
 
 
 def _without_secrets(value: object, name: str = "") -> object:
-    """A redactor that has learnt nothing gives the same result in each process."""
+    """Redacts each value of JSON data together with its name.
+
+    Each value gets a new redactor, which gives the same result in each process.
+    """
     if isinstance(value, Mapping):
         return {str(key): _without_secrets(one, str(key)) for key, one in value.items()}
     if isinstance(value, Sequence) and not isinstance(value, str):
