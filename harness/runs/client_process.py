@@ -146,8 +146,10 @@ class _Clients:
         self._messages.send(number, answer)
 
     async def set_up(self, set_up: SetUp, place: int) -> None:
+        """Creates the target again in this process, and resumes it from the harness's progress."""
         OF_PROCESS.offset = os.getppid() + place
-        plan, cluster = set_up.plan, _Cluster(set_up, self._questions)
+        plan = set_up.plan
+        cluster = _Cluster(set_up, self._questions)
         self._watch.timeout_s = plan.spec.operation_timeout_s
         self._watch.report = cluster.report
         self._watch.use_running_loop()
@@ -157,7 +159,8 @@ class _Clients:
                 self._held.enter_context(resolving(inside, _Names(cluster)))
         progress = cast(Progress, set_up.progress)
         system = System(replace(plan.spec, runtime=plan.runtime, given=()), progress.names)
-        self._target, self._cluster = cast(CustomTarget, system.target), cast(Cluster, cluster)
+        self._target = cast(CustomTarget, system.target)
+        self._cluster = cast(Cluster, cluster)
         self._target.learned = set_up.learned
         self._held.push_async_callback(self._target.release_resources, self._cluster)
         await self._target.resume(self._cluster, progress)
@@ -179,6 +182,7 @@ class _Clients:
     async def invoke(
         self, name: Name, call: tuple[str, Value, Value], timeout_s: float
     ) -> Completion:
+        """Makes a call with the client of this name, which is created at its first call."""
         if name not in self._clients:
             self._clients[name] = self._target.client(self._cluster, *name[1:])
         self._calling[name] = asyncio.current_task()
@@ -188,6 +192,7 @@ class _Clients:
             self._calling.pop(name, None)
 
     async def close(self, name: Name) -> None:
+        """Cancels the client's call, if one still runs, and closes the client."""
         if abandoned := self._calling.get(name):
             abandoned.cancel()
             await asyncio.wait([abandoned])

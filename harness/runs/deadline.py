@@ -38,8 +38,11 @@ class Deadline(threading.Event):
 
     def __init__(self, until: float = inf, parent: Connection | None = None) -> None:
         super().__init__()
-        self._until, self._parent = until, parent
-        self._has_cut_load = self._has_recovery = self._must_finish = False
+        self._until = until
+        self._parent = parent
+        self._has_cut_load = False
+        self._has_recovery = False
+        self._must_finish = False
         self._demands: Claims[str] = Claims()
         self.phase = "set-up"
 
@@ -67,13 +70,15 @@ class Deadline(threading.Event):
             self._has_recovery = not (event.plan.searches_crashes or event.plan.runtime == VM)
         if isinstance(event, PhaseBegan):
             self._must_finish = self._has_recovery and event.phase not in ("set-up", "check")
-            self.phase = self.phase if self.has_cut() else event.phase
+            if not self.has_cut():
+                self.phase = event.phase
 
     def on_load(self, load: Load) -> None:
         """Sends this process's id to the parent, and sets the latest end of the load."""
         self._demands = load.injector.claims.of(DEMANDED)
 
         def end() -> None:
+            """Ends the load, as soon as no walk demands a write."""
             if self._demands.by_fault:
                 asyncio.get_running_loop().call_later(POLL_S, end)
                 return

@@ -41,6 +41,7 @@ def main(node: str, data: str) -> None:
 
 
 def _load(library: Library, data: str) -> object:
+    """Returns what the node serves: a program's class, a SQL opener, or the user's class."""
     sql = library.load_sql()  # Otherwise each fork would import it.
     if library.argv:
         return type("Program", (_Program,), {"argv": library.argv})

@@ -104,9 +104,9 @@ def run_once(
             record = replace(record, ending=with_doubt(record, reason))
             save_judgement(record.folder, record.ending, record.results, record.digest)
         console(RunEnded())
-        has_signs = record.ending.outcome is RunOutcome.BROKEN or bool(record.ending.doubts)
-        is_due = has_signs and accepted.concerns(run.plan.spec)
-        if not is_due:
+        has_findings = record.ending.outcome is RunOutcome.BROKEN or bool(record.ending.doubts)
+        is_verdict_pending = has_findings and accepted.concerns(run.plan.spec)
+        if not is_verdict_pending:
             console.verdict(record)
         try:
             record = triage(play_scripts(record, run, stop), accepted, original)
@@ -114,15 +114,15 @@ def run_once(
             if is_only:
                 record = add_absent(record, accepted)
             store_findings(record)
-            if is_due:
-                is_due = False
+            if is_verdict_pending:
+                is_verdict_pending = False
                 console.verdict(record)
             report = reports.build(record)
             reports.write_if_possible(report)
             is_latest = is_only and (out / LATEST).resolve() == record.folder.resolve()
             console.details(report, link=out / LATEST if is_latest else None)
         except KeyboardInterrupt:
-            if is_due:
+            if is_verdict_pending:
                 console.verdict(record)
             console.say(
                 f"  Interrupted. To get the report: {folder_command('report', record.folder)}"
@@ -162,9 +162,8 @@ def run_quietly(
         else:
             folder.reserve_space()
             with Alarm() as alarm, local_homes(folder.nodes, plan.runtime, folder.copy_homes):
-                conducted = (_search if plan.searches_crashes else _conduct)(
-                    run, folder, setup, observer, Interruptible(alarm, stop)
-                )
+                conduct = _search if plan.searches_crashes else _conduct
+                conducted = conduct(run, folder, setup, observer, Interruptible(alarm, stop))
                 with folder.until_full():
                     save_rehearsal(folder.path, conducted.rehearsal)
                 folder.finish(conducted.duration_ns)
@@ -217,8 +216,11 @@ def going_on(run: Prepared, accepted: Accepted) -> Prepared:
 
 def with_known_syncs(run: Prepared, names: Collection[str]) -> Prepared:
     """Adds missing syncs to a new run that can lose unsynced data. A replay keeps its plan."""
-    plan, is_new = run.plan, isinstance(run, SystemRun) and not run.is_stored
-    if not (names and is_new) or plan.simulated or not any(map(loses_unsynced, plan.spec.nemeses)):
+    plan = run.plan
+    is_new = isinstance(run, SystemRun) and not run.is_stored
+    if not names or not is_new or plan.simulated:
+        return run
+    if not any(map(loses_unsynced, plan.spec.nemeses)):
         return run
     return replace(run, plan=plan.with_syncs(names))
 
@@ -312,7 +314,8 @@ def _judge(
     limits: Limits,
 ) -> RunRecord:
     """Runs the checks on the data in the run's folder, and adds their results to the record."""
-    observer(PhaseBegan(now_ns := done.searched_ns or done.duration_ns, "check"))
+    now_ns = done.searched_ns or done.duration_ns
+    observer(PhaseBegan(now_ns, "check"))
     folder.seal()
     record = load_run(folder.path)
     evidence = replace(load_evidence(folder.path, record), application=application)
@@ -323,15 +326,19 @@ def _judge(
     unexplained: dict[str, CheckResult] = {}
 
     def store(result: CheckResult) -> None:
+        """Saves a violation as soon as it is proven, before its check has explained it."""
         unexplained[result.checker] = result
         known = [*results, result, *of_servers]
         folder.save_judgement(ending(record, known, done.error), known)
 
     def keep(result: CheckResult) -> None:
+        """Adds the final result of a check, and reports it to the observer."""
         # A check that fails in its explanation has still proven the violation.
         proven = unexplained.pop(result.checker, result)
-        result = result if result.verdict is Verdict.INVALID else proven
-        result = result if record.noticed else unless_unfinished(result, of_servers)
+        if result.verdict is not Verdict.INVALID:
+            result = proven
+        if not record.noticed:
+            result = unless_unfinished(result, of_servers)
         result = with_unread_nodes(result, record, of_servers)
         results.append(result)
         observer(Checked(now_ns, result))

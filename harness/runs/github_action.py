@@ -45,7 +45,7 @@ def settings(env: Mapping[str, str]) -> dict[str, str]:
     out, is_first = _reserve(Path(str(suite.get("out", "runs"))), Path(env["RUNNER_TEMP"]))
     matrix = json.loads(env["MATRIX"]) or {}
     # Workflow and job are not part of the key, so a pull request knows the nightly job's failures.
-    results = _digest(json.dumps([config, env["ARTIFACT"], matrix], sort_keys=True).encode())
+    results_id = _digest(json.dumps([config, env["ARTIFACT"], matrix], sort_keys=True).encode())
     # The same job can occur several times in a run, for example in a reusable workflow.
     unique = f"{env['GITHUB_RUN_ATTEMPT']}-{secrets.token_hex(4)}"
     values = (str(it) for it in matrix.values() if isinstance(it, str | int | float))
@@ -55,8 +55,8 @@ def settings(env: Mapping[str, str]) -> dict[str, str]:
     return {
         "budget": env["BUDGET"] or ("" if "budget" in suite else BUDGET),
         "out": str(out),
-        "results-prefix": f"harness-results-{results}-",
-        "results-key": f"harness-results-{results}-{env['GITHUB_RUN_ID']}-{unique}",
+        "results-prefix": f"harness-results-{results_id}-",
+        "results-key": f"harness-results-{results_id}-{env['GITHUB_RUN_ID']}-{unique}",
         "artifact": env["ARTIFACT"] or (ARTIFACT if is_alone else other_name),
         "other-artifact": other_name,
     }

@@ -39,19 +39,26 @@ def remove_damaged_files(nodes: Path) -> None:
 
 
 def _tidy(home: Path) -> None:
-    on_disk = home / LISTING
-    listing = on_disk.read_text("utf-8", "replace").splitlines() if on_disk.is_file() else []
-    removed, damaged = [], [*home.glob(f"{DAMAGED}*")]
+    """Lists the files of one home in ``files.txt``, and removes all that need not be kept."""
+    disk_listing = home / LISTING
+    listing: list[str] = []
+    if disk_listing.is_file():
+        listing = disk_listing.read_text("utf-8", "replace").splitlines()
+    damaged = [*home.glob(f"{DAMAGED}*")]
+    unlisted = (disk_listing, home / LOG_TIMES, *damaged)
+    removed = []
     for path in sorted(Path(folder, name) for folder, _, names in os.walk(home) for name in names):
         with suppress(OSError):
-            if path.is_file() and path not in (on_disk, home / LOG_TIMES, *damaged):
+            if path.is_file() and path not in unlisted:
                 listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
-                if not (path.is_symlink() or (path.parent == home and path.name in KEEP)):
+                is_kept = path.parent == home and path.name in KEEP
+                if not (path.is_symlink() or is_kept):
                     removed.append(path)
     reports = reports_among(removed)
     for path in home.iterdir():
-        is_copy = path in damaged and not path.is_symlink()
-        if not ((is_copy or path.name in (*KEEP, LOG_TIMES)) and path.is_file()):
+        is_damaged_copy = path in damaged and not path.is_symlink()
+        is_wanted = is_damaged_copy or path.name in (*KEEP, LOG_TIMES)
+        if not (is_wanted and path.is_file()):
             remove(path)
     if reports:
         remove(home / REPORTS_FILE)  # It could be a link.

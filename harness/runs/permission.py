@@ -43,7 +43,11 @@ def confirm(spec: RunSpec, runtime: object, faults: Iterable[str]) -> None:
     if spec.yes or not isinstance(runtime, OnOtherMachines) or scope(spec, runtime) in _answered:
         return
     named = ", ".join(dict.fromkeys((*faults, *spec.lasting)))
-    acts = ["starts servers"] * runtime.starts_servers() + ["injects faults"] * bool(named)
+    acts = []
+    if runtime.starts_servers():
+        acts.append("starts servers")
+    if named:
+        acts.append("injects faults")
     if not acts:
         return
     where = f"on {', '.join(spec.hosts)}" if spec.hosts else f"in Kubernetes ({spec.kubernetes})"

@@ -44,7 +44,8 @@ def shared_by_options(spec: RunSpec, runtime: str) -> str:
     # A server in a network namespace sees the host's files.
     commands = (spec.server, spec.upgrade, spec.rejoin) if runtime == "netns" else ()
     for path in _ABSOLUTE.findall(_SEARCH_PATH.sub("", " ".join(commands))):
-        is_path = os.path.isdir(Path(*Path(path).parts[:2]))  # noqa: PTH112 (it may be too long)
+        top_folder = Path(*Path(path).parts[:2])
+        is_path = os.path.isdir(top_folder)  # noqa: PTH112 (it may be too long)
         is_code = _OF_THE_SYSTEM.match(path) or Path(path).is_relative_to(cache_folder())
         if is_path and not (is_code or os.path.isfile(path)):  # noqa: PTH113
             return str(path)
@@ -68,7 +69,10 @@ def _published_ports(spec: RunSpec) -> Iterator[str]:
 
 
 def _outside_project(spec: RunSpec) -> Iterator[str]:
-    """Each run has its own containers and networks, and copies of volumes and folders."""
+    """Yields each thing of a Compose file that is not a run's own.
+
+    Each run has its own containers and networks, and copies of volumes and folders.
+    """
     from harness.runtime.docker import compose, compose_config, sealing, subnets
 
     for name in spec.share:
@@ -113,7 +117,9 @@ def _unmovable_subnets(spec: RunSpec) -> str:
         )
     except EnvironmentFailure:  # No other subnet is large enough, or the engine does not answer.
         return f"the subnet {fixed[0]}"
-    return holder and f"the subnet {' or '.join(fixed)}, whose addresses may be fixed in {holder}"
+    if not holder:
+        return ""
+    return f"the subnet {' or '.join(fixed)}, whose addresses may be fixed in {holder}"
 
 
 def written_outside(pid: int, own: Path) -> str:
@@ -124,20 +130,23 @@ def written_outside(pid: int, own: Path) -> str:
     """
     allowed = HOMES, own.resolve()
     known = {*_written(os.getpid())}  # such as a redirected output
-    processes, until = [*family(pid)], time.monotonic() + WATCH_S
+    processes = [*family(pid)]
+    until = time.monotonic() + WATCH_S
     while True:
-        for path, process in ((path, member) for member in processes for path in _written(member)):
-            if path not in known and not any(map(Path(path).is_relative_to, allowed)):
-                folder = Path(path).parent
-                with suppress(OSError):  # A node may have its own file system there.
-                    if folder.samefile(f"/proc/{process}/root{folder}"):
-                        return path
-            known.add(path)
+        for process in processes:
+            for path in _written(process):
+                if path not in known and not any(map(Path(path).is_relative_to, allowed)):
+                    folder = Path(path).parent
+                    with suppress(OSError):  # A node may have its own file system there.
+                        if folder.samefile(f"/proc/{process}/root{folder}"):
+                            return path
+                known.add(path)
         if time.monotonic() > until:
             return ""
 
 
 def _written(pid: int) -> Iterator[str]:
+    """Yields the data files that a process has open for writing."""
     with suppress(OSError), os.scandir(f"/proc/{pid}/fd") as links:
         for link in links:
             with suppress(OSError):
