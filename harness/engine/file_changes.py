@@ -36,6 +36,7 @@ class FileWatch:
         self._timer = self._loop.call_later(pause_s, self._after_pause)
 
     def _after_pause(self) -> None:
+        """Looks again at once if there is a reason, or else waits for a report of a change."""
         if self._reports is None or self._has_more:
             self._wake()
         else:
@@ -43,6 +44,7 @@ class FileWatch:
             self._timer = self._loop.call_later(CALM_S, self._wake)
 
     def _wake(self) -> None:
+        """Discards the reports so far, calls ``look``, and begins the next pause."""
         self._stop_waiting()
         self._timer = self._loop.call_later(self._pause_s, self._after_pause)
         if self._reports is not None:

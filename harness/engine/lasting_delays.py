@@ -59,7 +59,9 @@ class LastingDelays:
                 raise EnvironmentFailure(f"The delay {record.words} was {record.error}")
 
     async def _begin(self, step: FaultStep, stack: AsyncExitStack) -> FaultRecord:
-        layer, spec = DelayLayer(self.cluster), self._run.plan.spec
+        """Injects a delay until ``stack`` closes, and makes ``cluster`` a view that hides it."""
+        layer = DelayLayer(self.cluster)
+        spec = self._run.plan.spec
         self.cluster = layer.above
         injector = Injector(
             layer.own, self.target, self._run.nemeses, Journal(), records=self._records

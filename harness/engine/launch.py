@@ -38,7 +38,7 @@ async def launch_all(
 ) -> None:
     """Starts every server. Raises NodeFailure if one exits while others wait for it."""
     services = {service.name: service for service in services_of(cluster)}
-    waits = {
+    waits_for = {
         node: [other for name in service.after for other in services[name].nodes]
         for service in services.values()
         for node in service.nodes
@@ -46,13 +46,14 @@ async def launch_all(
     tasks: dict[str, asyncio.Task[None]] = {}
 
     async def launch(node: str) -> None:
-        for other in waits.get(node, ()):
+        for other in waits_for.get(node, ()):
             await tasks[other]
         is_external = isinstance(target, ExternalContainers)  # Such servers have their own command.
         server = ServerSpec(()) if is_external else target.server(cluster.place(node))
         await cluster.processes.launch(node, server)
-        is_awaited = any(node in others for others in waits.values())
-        if is_awaited and not await _listens(cluster, node, wait_s := SILENT_SHARE * limit_s):
+        is_awaited = any(node in others for others in waits_for.values())
+        wait_s = SILENT_SHARE * limit_s
+        if is_awaited and not await _listens(cluster, node, wait_s):
             note(f"{node} runs, but has no open port after {wait_s:.0f} s. The others start now.")
 
     async with task_group() as group:
@@ -61,6 +62,7 @@ async def launch_all(
 
 
 async def _listens(cluster: Cluster, node: str, limit_s: float) -> bool:
+    """Waits until a node opens a port. Returns False if it has none after ``limit_s``."""
     now = asyncio.get_running_loop().time
     until = now() + limit_s
     while now() < until:
@@ -76,7 +78,7 @@ async def observe_services(
 ) -> None:
     """Ends the set-up of services, and records what each of them does.
 
-    Those that have done their work and ended are no nodes.
+    A service whose nodes have all ended is a job, and is removed from the target.
 
     Raises:
         NodeFailure: only some nodes of a service have ended.
@@ -101,6 +103,7 @@ async def observe_services(
 
 
 async def _await_jobs(cluster: Cluster, limit_s: float) -> None:
+    """Waits until each node that may be a job has ended or has opened a port."""
     now = asyncio.get_running_loop().time
     until = now() + limit_s
     for node in possible_jobs(cluster):
@@ -118,6 +121,7 @@ async def _used_links(cluster: Cluster) -> list[Link]:
 
 
 async def _observed(service: Service, cluster: Cluster, links: Collection[Link]) -> Service:
+    """Returns the service with its open ports, and the nodes with which it exchanges packets."""
     ports = set[int]()
     for node in service.nodes:
         ports |= await open_ports(cluster, node)

@@ -53,10 +53,13 @@ async def run_load(
     watch: Watch | None,
     queues: Queues,
 ) -> bool:
-    """Waits until the clients have ended, and all faults are undone. True if that was early."""
+    """Runs the clients and the faults until all have ended. Returns True if they were stopped."""
     journal = injector.journal
-    spec, nodes, workload = run.plan.spec, run.plan.clients, run.workload
-    in_step = (traits := WorkloadTraits.of(workload)).in_step
+    spec = run.plan.spec
+    nodes = run.plan.clients
+    workload = run.workload
+    traits = WorkloadTraits.of(workload)
+    in_step = traits.in_step
     pace: Pacing = Pace(spec.rate, spec.concurrency, spec.burst, spec.time_limit_s, in_step=in_step)
     if isinstance(workload, Scripted):
         pace = workload
@@ -65,7 +68,8 @@ async def run_load(
     pairs = None
     transacts = TXN in workload.functions
     reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
-    if not is_scripted and (spec.txn_reads if transacts else reads_back):
+    reads_after_writes = spec.txn_reads if transacts else reads_back
+    if reads_after_writes and not is_scripted:
         pairs = ReadAfterWrite(own=spec.promise not in FRESH_READS)
     load = Load(injector, pace, asyncio.Event(), cluster)
     injector.end_load = load.end
@@ -111,7 +115,8 @@ async def run_load(
             stall_watch = StallWatch(fresh, run.plan, injector.records, workers)
             injector.write_afresh = stall_watch.write_afresh
             watches.append(stall_watch.run())
-        if watching := [group.create_task(work, name="watch") for work in watches]:
+        watching = [group.create_task(work, name="watch") for work in watches]
+        if watching:
             await asyncio.wait(tasks)
             for task in watching:
                 task.cancel()
@@ -122,7 +127,8 @@ async def _stop_on_finding(watch: Watch, run: PreparedRun, load: Load) -> None:
     """Stops the clients and the faults after a violation, once the requested faults are tried."""
     injector = load.injector
     requested = RequestedFaults(run.plan, injector.records, injector.wholes)
-    if not (await watch.until_stop(injector.journal, requested.had_begun)).stopped:
+    noticed = await watch.until_stop(injector.journal, requested.had_begun)
+    if not noticed.stopped:
         await requested.await_ends()
         injector.journal.note("The load ends, because each requested fault has happened.")
     load.end()

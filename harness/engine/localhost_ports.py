@@ -71,10 +71,12 @@ class OpenPorts:
         return ""
 
     def _forgotten(self, own: Mapping[str, Sequence[int]]) -> str:
+        """Advises adding the ``own`` ports that ``--localhost`` lacks. May be empty."""
         given = self.given.ports
         new = {node: [port for port in own[node] if port not in given[node]] for node in own}
+        nodes_with_new_ports = [node for node, ports in new.items() if ports]
         # If only one node has such a port, the others may be about to open the same one.
-        if sum(map(bool, new.values())) < 2:
+        if len(nodes_with_new_ports) < 2:
             return ""
         return (
             "the servers listen on more ports than --localhost lists, and cannot reach each other "
@@ -82,25 +84,33 @@ class OpenPorts:
         )
 
     def _own_ports(self, *, high: bool) -> dict[str, list[int]]:
-        """The fixed ports of localhost that only one node has. The ``high`` ones are a guess."""
+        """Returns each node's fixed ports of localhost that no other node has.
+
+        The kernel may have chosen a high port at random. With ``high``, such a port counts as fixed
+        if another node has a port near it.
+        """
         ports = {
             node: {port for host, port in addresses if host in (*_REACHED, *_LOOPBACK)}
             for node, addresses in self.bound.items()
         }
-        users = Counter(port for own in ports.values() for port in own)
+        node_counts = Counter(port for own in ports.values() for port in own)
 
         def is_fixed(node: str, port: int) -> bool:
-            is_near = any(abs(port - other) <= _NEAR for other in users.keys() - ports[node])
+            is_near = any(abs(port - other) <= _NEAR for other in node_counts.keys() - ports[node])
             return port < _FIRST_RANDOM_PORT or (high and is_near)
 
         return {
-            node: sorted(port for port in own if users[port] == 1 and is_fixed(node, port))
+            node: sorted(port for port in own if node_counts[port] == 1 and is_fixed(node, port))
             for node, own in ports.items()
         }
 
 
 def advice_after_exit(cluster: Cluster, last_words: str) -> str:
-    """A server that cannot join its peers may exit before all ports are open."""
+    """Advises ``--localhost`` if the last words of a server name localhost. Otherwise empty.
+
+    The open ports cannot give this advice, because a server that cannot join its peers may exit
+    before all ports are open.
+    """
     can_share = ClusterTraits.of(cluster).bound_addresses and len(cluster.nodes) > 1
     names_localhost = any(host in last_words for host in ("localhost", "127.0.0.1", "[::1]"))
     if can_share and names_localhost and not localhost_of(cluster).ports:

@@ -65,9 +65,14 @@ class Phases:
     """A cluster that is ready for its load, and all that watches it."""
 
     def __init__(self, ready: SetUp, fresh: FreshClients, faults: dict[str, FaultRecord]) -> None:
-        self._ready, self._fresh, self._faults = ready, fresh, faults
-        self._run, self._cluster, self._journal = ready.run, fresh.cluster, fresh.journal
-        self._machine, self._delays = MachineWatch(), LastingDelays(ready.run, fresh.cluster)
+        self._ready = ready
+        self._fresh = fresh
+        self._faults = faults
+        self._run = ready.run
+        self._cluster = fresh.cluster
+        self._journal = fresh.journal
+        self._machine = MachineWatch()
+        self._delays = LastingDelays(ready.run, fresh.cluster)
         self._during_load = AsyncExitStack()
         self._processes: ProcessWatch | None = None
         self._queues = Queues(ready.run.plan.spec.operation_timeout_s, fresh.journal.note)
@@ -113,6 +118,7 @@ class Phases:
         )
 
     def _observers(self, repairs: Repairs | None) -> list[asyncio.Task[None]]:
+        """Starts to watch the leader, the machine and the exits. Returns the tasks that do so."""
         run, cluster, injector = self._run, self._cluster, self._injector
         period_s = WALK_SAMPLE_PERIOD_S if mode_of(run.plan.spec).chooses_steps else SAMPLE_PERIOD_S
         work = {"sampler": _sample(cluster, self._delays.target, injector, period_s)}
@@ -126,14 +132,17 @@ class Phases:
             self._processes = ProcessWatch(self._delays.cluster, self._exits, repairs)
             injector.cluster = self._processes.cluster
             work["processes"] = self._processes.run()
-        return [asyncio.create_task(one, name=name) for name, one in work.items()]
+        return [asyncio.create_task(coroutine, name=name) for name, coroutine in work.items()]
 
     def _record_signs(self, repairs: Repairs | None) -> None:
+        """Publishes the repairs, the lasting damage, and the signs of stuck clients."""
         injector, publish = self._injector, self._journal.publish
-        for repair in repairs.made if repairs else ():
-            publish(repair)
+        if repairs:
+            for repair in repairs.made:
+                publish(repair)
         for fault, nodes in injector.claims.of(MAY_EXIT_LATER).by_fault.items():
-            publish(Damage(fault, injector.started[fault.partition(".")[0]], tuple(sorted(nodes))))
+            whole_fault = fault.partition(".")[0]
+            publish(Damage(fault, injector.started[whole_fault], tuple(sorted(nodes))))
         if not self._run.simulated:
             publish(self._fresh.evidence.signs())
 
@@ -151,7 +160,11 @@ class Phases:
         self._exits.require_no_shortage()
 
     async def recover(self) -> Recovery:
-        """Waits until the cluster is ready."""
+        """Waits until the cluster is ready, and publishes the result.
+
+        If a walk has already waited for the healed cluster, that time counts towards the limit,
+        unless a lasting delay or an exited server may explain the wait.
+        """
         plan, injector, journal = self._run.plan, self._injector, self._journal
         journal.phase("recovery")
         self.unused_disks = await has_unused_disks(self._cluster, tested_disks(plan.spec.services))
@@ -182,7 +195,7 @@ class Phases:
         return not await all_exited(self._injector.cluster)
 
     async def read(self, recovery: Recovery) -> None:
-        """Makes the final reads."""
+        """Makes the final reads. After an early stop, restarted servers get time to load first."""
         is_stuck = bool(recovery.error) and not recovery.obstacle
         if self._was_stopped:
             downs = (span for fault in self._faults.values() for span in fault.spans(Effect.DOWN))
@@ -191,7 +204,10 @@ class Phases:
         await read_all(self._run, self._fresh, is_stuck=is_stuck)
 
     async def probe(self, recovery: Recovery) -> None:
-        """Asks for each kind of call, key and operator's request, until one stays unserved."""
+        """Tests whether each kind of call, each key and each operator's request works again.
+
+        The tests end at the first one that fails, and are left out if the recovery has failed.
+        """
         run, plan, operations = self._run, self._run.plan, self._journal.operations
         if recovery.error:
             return
@@ -244,6 +260,7 @@ async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:
 
 
 async def _sample(cluster: Cluster, target: Target, injector: Injector, period_s: float) -> None:
+    """Records the statuses of the nodes until it is cancelled, except while a fault forbids it."""
     if not isinstance(target, HasLeader):
         return
     while True:

@@ -102,7 +102,8 @@ async def run_phases(
                 await phases.look_at_servers()
         finally:
             if recording.origin_ns is not None:
-                recording.duration_ns, recording.unused_disks = journal.now(), phases.unused_disks
+                recording.duration_ns = journal.now()
+                recording.unused_disks = phases.unused_disks
                 journal.phase("tear-down")
                 await stop_servers(fresh.cluster, run.target, run.stop_s)
         phases.require_no_shortage()

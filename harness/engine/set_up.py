@@ -89,8 +89,10 @@ async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
     settings = await ask_settings(target, cluster)
     if run.when_ready is not None:
         run = run.when_ready()
-    planned, run = run.plan, with_time_to_recover(run, start_s, journal.note)
-    new_plan = new_plan if run.plan is planned else run.plan
+    planned = run.plan
+    run = with_time_to_recover(run, start_s, journal.note)
+    if run.plan is not planned:
+        new_plan = run.plan
     return SetUp(run, new_plan, single_client, rehearsal, settings)
 
 
@@ -105,7 +107,8 @@ def with_time_to_recover(
     run: PreparedRun, start_s: float, note: Callable[[str], None]
 ) -> PreparedRun:
     """Gives a system that starts slowly more time to recover, unless the user has set a limit."""
-    spec, needed_s = run.plan.spec, float(round(STARTS_TO_RECOVER * start_s))
+    spec = run.plan.spec
+    needed_s = float(round(STARTS_TO_RECOVER * start_s))
     if run.simulated or spec.promised_recovery_s is not None or needed_s <= spec.recovery_timeout_s:
         return run
     note(f"The start took {start_s:.0f} s, so a recovery may take {needed_s:.0f} s.")
@@ -116,12 +119,12 @@ def provision_for(run: PreparedRun, folder: Path, run_id: str) -> Provision:
     """What the runtime has to build for a run."""
     plan, target = run.plan, run.target
     return Provision(
-        run_id,
-        plan.nodes,
-        folder,
-        plan.spec.firewall,
-        target,
-        plan.spec.seed,
+        run_id=run_id,
+        nodes=plan.nodes,
+        folder=folder,
+        firewall=plan.spec.firewall,
+        target=target,
+        seed=plan.spec.seed,
         disks=uses_disks(run.plan, run.nemeses),
         capabilities=frozenset(_capabilities(plan, run.nemeses)),
         shaper=plan.spec.shaper,
@@ -142,9 +145,8 @@ async def provisioned(
         in_control(cluster),
         releasing(cluster, run.target),
     ):
-        if CALLS in _capabilities(run.plan, run.nemeses) and isinstance(
-            cluster.network, TrapsCalls
-        ):
+        needs_calls = CALLS in _capabilities(run.plan, run.nemeses)
+        if needs_calls and isinstance(cluster.network, TrapsCalls):
             await cluster.network.follow_calls(cluster.nodes)
         yield cluster
 
@@ -157,7 +159,7 @@ async def in_control(cluster: Cluster) -> AsyncIterator[None]:
         return
     failure = None
     async with task_group() as group:
-        watches = [group.create_task(it, name="control") for it in make_watches()]
+        watches = [group.create_task(work, name="control") for work in make_watches()]
         try:
             yield
         except Exception as error:  # The group would replace its cause.
@@ -184,10 +186,12 @@ def uses_disks(plan: Plan, nemeses: Mapping[str, Nemesis]) -> bool:
 
 
 def _capabilities(plan: Plan, nemeses: Mapping[str, Nemesis]) -> Iterator[str]:
+    """Yields the capabilities that the plan needs from the runtime. Some may repeat."""
     if plan.counts_copies:
         yield "disk"
     for name in (*plan.spec.nemeses, *plan.spec.lasting):
-        family, variant, *_ = parts = parse_fault(name)
+        parts = parse_fault(name)
+        family, variant, *_ = parts
         yield from needed_by_values(parts, nemeses[family])
         yield capability_of(nemeses[family], variant)
         yield from NemesisTraits.of(nemeses[family]).also_needs
@@ -233,6 +237,7 @@ async def start(
 
 
 def _name_hidden_file(cluster: Cluster, failure: NodeFailure) -> None:
+    """Extends the first line of a failure if its server may have missed a file of the host."""
     if not isinstance(cluster, HidesFiles):
         return
     node = (failure.nodes or cluster.nodes)[0]
@@ -261,7 +266,7 @@ async def _fail_if_server_exits(cluster: Cluster, note: Callable[[str], None]) -
 
 @asynccontextmanager
 async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
-    """Watches the drivers. If the cluster is never ready, they may be the reason."""
+    """Watches the drivers during the block. After a NodeFailure, notes one that may be stuck."""
     if run.simulated or not run.fresh_clients():
         yield
         return
@@ -269,14 +274,14 @@ async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[
         try:
             yield
         except NodeFailure:
-            stuck = (one for one in watch.blockages() if one.how is not Stuck.READS)
+            stuck = (found for found in watch.blockages() if found.how is not Stuck.READS)
             if blockage := next(stuck, None):
                 journal.note(f"The client or its driver may be stuck: {blockage}.")
             raise
 
 
 def fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> FreshClients:
-    """What asks the system with clients in a new process, before it is blamed."""
+    """Returns the run's clients, which those of a new process can replace if they are stuck."""
 
     async def await_ready(cluster: Cluster, limit_s: float) -> None:
         await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.

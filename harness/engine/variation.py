@@ -15,7 +15,11 @@ def generators() -> list[random.Random]:
 
 
 def vary(load: Load, found: list[random.Random], salt: int, rng: random.Random) -> None:
-    """Changes the calls and their times from now on, and lets no further fault start."""
+    """Changes the calls and their times from now on, and lets no further fault start.
+
+    ``found`` are the :func:`generators` of the run. Each gets a new seed that contains ``salt``.
+    ``rng`` shifts the times of the calls by up to one interval of a thread.
+    """
     load.injector.closed = True
     for generator in found:
         # Each new seed depends on the generator's own state, and not on its place in the list.

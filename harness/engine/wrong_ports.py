@@ -87,10 +87,13 @@ class _Ports:
     async def mismatch(self) -> str:
         """Describes a called port that is closed although the server listens elsewhere, if any."""
         for node, ports in sorted(self.called.copy().items()):
-            found, address = await self.listening(node), self._cluster.addresses[node]
-            for port in sorted(ports.copy()) if found else ():
-                hosts = [host for host, it in found if it == port]
-                if any(it == address or ip_address(it).is_unspecified for it in hosts):
+            found = await self.listening(node)
+            address = self._cluster.addresses[node]
+            if not found:
+                continue
+            for port in sorted(ports.copy()):
+                hosts = [host for host, open_port in found if open_port == port]
+                if any(host == address or ip_address(host).is_unspecified for host in hosts):
                     continue
                 # A container may publish it as another port.
                 if await accepts(self._cluster, node, port):
@@ -109,4 +112,6 @@ class _Ports:
 
 
 def _listed(addresses: list[tuple[str, int]]) -> str:
-    return ", ".join(f"[{it}]:{port}" if ":" in it else f"{it}:{port}" for it, port in addresses)
+    return ", ".join(
+        f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in addresses
+    )

@@ -115,6 +115,7 @@ class Assertions:
             self._add(node, report)
 
     def _add(self, node: str, report: Report) -> None:
+        """Counts a report by the type of its assertion, and records it if it is a failure."""
         message = _text(report.get("message") or report.get("id") or "")
         # The SDK for Python passes on any value, such as the None of `leader and leader.is_up`.
         is_hit = bool(report.get("hit"))
@@ -142,12 +143,13 @@ class Assertions:
         self._nodes[node].keep(report, (message, is_hit, is_true), most_bytes)
 
     def _add_failure(self, node: str, message: str, report: Report) -> None:
+        """Records a failure, unless the node has just reported the same one."""
         if message not in self._failures and len(self._failures) >= MOST_FAILURES:
             self._gaps[node].add(Gap.TOO_MANY)
             return
         failures = self._failures.setdefault(message, [])
         now_ns = time.monotonic_ns()
-        last = next((one for one in reversed(failures) if one.node == node), None)
+        last = next((earlier for earlier in reversed(failures) if earlier.node == node), None)
         if last is None or now_ns > last.at_ns + REPEAT_NS:
             failures.append(_failed_report(report, node, now_ns))
 

@@ -46,8 +46,9 @@ class Parser:
         values = []
         at = _after_gap(text, 0)
         while at < len(text) and (found := self._next(text, at)):
-            values.append(found[0])
-            at = _after_gap(text, found[1])
+            parsed, end = found
+            values.append(parsed)
+            at = _after_gap(text, end)
         self.rest = text[at:]
         if len(self.rest) > LONGEST_REPORT:
             self.rest = ""
@@ -56,7 +57,10 @@ class Parser:
         return [report for report in reports if isinstance(report, dict)]
 
     def _next(self, text: str, at: int) -> tuple[object, int] | None:
-        """The value at a position, and its end. None if more text may complete it."""
+        """Returns the value at a position, and its end. None if more text may complete it.
+
+        A line without a readable value gives the value None.
+        """
         try:
             return _DECODER.raw_decode(text, at)
         except (ValueError, RecursionError) as error:

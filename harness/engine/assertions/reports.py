@@ -88,6 +88,7 @@ class ReportFile:
 
     @property
     def unread_bytes(self) -> int:
+        """The number of bytes left to read. Follows the file if it was rewritten or replaced."""
         self._notice_changes()
         now = os.fstat(self._file)
         if now.st_size <= self._offset and self._is_replaced(now):
@@ -137,7 +138,10 @@ class ReportFile:
         return reports
 
     def _free(self) -> None:
-        """Makes a hole, because shortening the file would lose what a server writes meanwhile."""
+        """Frees the disk space of the part that was read, except its watched beginning and end.
+
+        It makes a hole, because shortening the file would lose what a server writes meanwhile.
+        """
         until = (self._offset - _TAIL_BYTES) // CHUNK_BYTES * CHUNK_BYTES
         if until > self._freed:
             with (

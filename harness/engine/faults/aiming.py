@@ -55,18 +55,23 @@ class Aiming:
                 statuses = await self.target.statuses(self.cluster, limit_s)
                 self.leaders = {status.leader for status in statuses.values() if status.leader}
             for group in self._groups():
-                seen.sharded.update(group if len(self.leaders & {*group}) > 1 else ())
+                if len(self.leaders & {*group}) > 1:
+                    seen.sharded.update(group)
 
         counts &= bool(self.spec.services)
         counting = [self.count_packets(min(SURVEY_S, limit_s))] if counts else []
         await asyncio.gather(find_leaders(), *counting)
 
     async def count_packets(self, seconds: float) -> Mapping[Link, int]:
-        """Adds to the used links. No fault may be in force, because its probes would count."""
+        """Returns the number of packets on each link, and adds the links with any to ``used``.
+
+        No fault may be in force, because its probes would count.
+        """
         if isinstance(network := self.cluster.network, CountsTraffic):
             with suppress(HarnessError, OSError, TimeoutError):  # The run may have no firewall.
                 packets = await network.traffic(seconds)
-                self.used = {*(self.used or ()), *filter(packets.get, packets)}
+                busy_links = [link for link, count in packets.items() if count]
+                self.used = {*(self.used or ()), *busy_links}
                 return packets
         return {}
 
@@ -74,6 +79,7 @@ class Aiming:
         return [service.nodes for service in self.spec.services] or [self.cluster.nodes]
 
     def _talk(self, one: Collection[str], other: Collection[str]) -> bool:
+        """Whether packets were seen between two groups. True if they cannot be counted."""
         links = (*product(one, other), *product(other, one))
         return self.used is None or not self.used.isdisjoint(links)
 
@@ -84,7 +90,8 @@ class Aiming:
         """The first group with one of these nodes that can fail over. Empty if there is none."""
         for group in self._groups():
             is_cluster = self._is_called(group) and self._talk(group, group)
-            can_fail_over = is_cluster or self.leaders & {*group} or not self.spec.services
+            has_leader = not self.leaders.isdisjoint(group)
+            can_fail_over = is_cluster or has_leader or not self.spec.services
             if can_fail_over and len(group) > 1 and {*group} & {*nodes}:
                 return group
         return ()
@@ -94,14 +101,18 @@ class Aiming:
         if not fault.only_if:
             return True
         sides = aims.sides_hit(fault, self.nemeses[fault.kind], self.spec)
-        holds = {aims.TRAFFIC: self._talk(sides[0], sides[-1])}
-        holds[aims.LINKED] = self._talk(sides[0], self.cluster.nodes)
-        holds[aims.CALLED] = self._is_called(sides[0])
-        holds[aims.LED] = not self.leaders or not self.leaders.isdisjoint(sides[0])
+        hit = sides[0]
+        other_side = sides[-1]  # A fault with one side hits the links within that side.
+        holds = {
+            aims.TRAFFIC: self._talk(hit, other_side),
+            aims.LINKED: self._talk(hit, self.cluster.nodes),
+            aims.CALLED: self._is_called(hit),
+            aims.LED: not self.leaders or not self.leaders.isdisjoint(hit),
+        }
         if aims.FILES in fault.only_if and (disks := tracker_of(self.cluster)):
             holds[aims.FILES] = False
             with suppress(HarnessError):  # A container may have no data folder.
-                losses = [await disks.last_loss(node) for node in sides[0]]
+                losses = [await disks.last_loss(node) for node in hit]
                 holds[aims.FILES] = any(loss.was_used for loss in losses)
         return all(holds.get(condition, True) for condition in fault.only_if)
 
@@ -112,10 +123,14 @@ class Aiming:
         if not (fault.aim or self.spec.services):
             return context, {}
         nemesis = self.nemeses[fault.kind]
-        traits, sides = NemesisTraits.of(nemesis), aims.sides_hit(fault, nemesis, self.spec)
+        traits = NemesisTraits.of(nemesis)
+        sides = aims.sides_hit(fault, nemesis, self.spec)
         hits_peers = traits.link_variants and not aims.hits_clients(fault, nemesis)
         if hits_peers and len(sides) == 1 and not self._talk(sides[0], sides[0]):
-            sides = aims.cutting_off((sides[0][context.number % len(sides[0])],), self.spec)
+            # The links within the group are idle, so one of its nodes faces all other nodes.
+            group = sides[0]
+            chosen = group[context.number % len(group)]
+            sides = aims.cutting_off((chosen,), self.spec)
         nodes = self.reach[context.id] = aims.nodes_of(sides, nemesis, self.spec)
         context = replace(context, aim=sides)
         if traits.sees_all_services:
@@ -133,18 +148,23 @@ class Aiming:
 
         A fault that disturbs the clients' own calls tests the whole system.
         """
-        if not (fault.aim and self.spec.services) or aims.hits_clients(
-            fault, self.nemeses[fault.kind]
-        ):
+        if not (fault.aim and self.spec.services):
+            return False
+        nemesis = self.nemeses[fault.kind]
+        if aims.hits_clients(fault, nemesis):
             return False
         holders = service_names(data_services(self.spec.services))
         hits_data = not {*holders, *holders.values()}.isdisjoint(aims.names_in(fault.aim))
-        return not hits_data and self.nemeses[fault.kind].capability not in aims.THROUGH_CLIENTS
+        return not hits_data and nemesis.capability not in aims.THROUGH_CLIENTS
 
     def unless_idle(self, proof: Proof, context: FaultContext) -> Proof:
-        """The proof of a fault, unless only its own probes may have crossed its link."""
+        """Rejects the proof of a fault between two groups if the system sent no packets there.
+
+        The fault's own probes may then be all that crossed the link.
+        """
+        has_two_sides = len(context.aim) == 2
         # A fault with effects, such as a cut, counts the system's packets itself.
-        if len(context.aim) != 2 or context.effects.spans or self._talk(*context.aim):
+        if not has_two_sides or context.effects.spans or self._talk(*context.aim):
             return proof
         return Proof(False, "no traffic was seen on this link", proof.figures)
 
@@ -152,7 +172,10 @@ class Aiming:
         """The target for a view. Its clients still know all nodes, but only the view's can lead."""
 
         def call(method: Callable[..., object], /, *arguments: object, **named: object) -> object:
-            return method(*(self.cluster if one is view else one for one in arguments), **named)
+            """Calls a method with the whole cluster in the place of the view."""
+            return method(
+                *(self.cluster if given is view else given for given in arguments), **named
+            )
 
         def widened(real: object) -> dict[str, Any]:
             return {name: partial(call, method) for name, method in getmembers(real, ismethod)}
@@ -161,18 +184,26 @@ class Aiming:
         if operator := operator_of(self.target):
             own["operator_actions"] = view_of(operator, **widened(operator))
         is_led = not self.spec.services or self.leaders & {*view.nodes}
-        return view_of(self.target, () if is_led else ("statuses",), **own)
+        hidden: tuple[str, ...] = () if is_led else ("statuses",)
+        return view_of(self.target, hidden, **own)
 
     async def _statuses(
         self, nodes: Collection[str], _: Cluster, timeout_s: float
     ) -> dict[str, NodeStatus]:
-        """A running node that clients do not call has the role that the other nodes give it."""
+        """Returns the statuses of ``nodes``.
+
+        A running node that clients do not call gets the role that the other nodes give it.
+        """
         statuses = await cast(HasLeader, self.target).statuses(self.cluster, timeout_s)
-        named = [status.leader for status in statuses.values() if status.leader in nodes]
+        named_leaders = [status.leader for status in statuses.values() if status.leader in nodes]
         found = {node: status for node, status in statuses.items() if node in nodes}
-        for node in nodes if self.spec.services else ():
+        if not self.spec.services:
+            return found
+        for node in nodes:
             is_unasked = node not in found and not self._is_called((node,))
             if is_unasked and (await self.cluster.processes.state(node)).state == "running":
-                leader = node if node in named else next(iter(named), None)
-                found[node] = NodeStatus(node, "leader" if node in named else "follower", 0, leader)
+                leader = node if node in named_leaders else next(iter(named_leaders), None)
+                found[node] = NodeStatus(
+                    node, "leader" if node in named_leaders else "follower", 0, leader
+                )
         return found

@@ -21,6 +21,7 @@ STATUS_TRIPS = 6
 
 
 def _longest_s(links: Mapping[Link, LinkBehaviour], *, of_clients: bool) -> float:
+    """The longest delay with its jitter, either on the clients' links or on the other links."""
     chosen = (how for link, how in links.items() if (link[0] == CLIENTS) == of_clients)
     return max((how.delay_ns + how.jitter_ns for how in chosen), default=0) / SECOND
 
@@ -89,6 +90,7 @@ class DelayLayer:
         self._links = links
 
     async def _shape(self, owner: str, links: Mapping[Link, LinkBehaviour]) -> None:
+        """Shapes links for a later fault. If its delayed links change, updates the counts."""
         await self._network.shape(owner, links)
         delayed = {link for link, how in links.items() if how.delay_ns}
         if delayed != self._delayed_above.get(owner, set()):
@@ -96,9 +98,14 @@ class DelayLayer:
             self._delayed_above[owner] = delayed
 
     async def _shaped(self) -> Mapping[Link, LinkCounts]:
-        """The counts without the packets that only this layer has delayed."""
+        """Returns the counts without the packets that only this layer has delayed.
+
+        While no later fault delays a link of this layer, the growth of its counter is added to the
+        hidden packets.
+        """
         counts = await self._network.shaped()
-        for link in (self._links.keys() & counts).difference(*self._delayed_above.values()):
+        delayed_only_here = (self._links.keys() & counts).difference(*self._delayed_above.values())
+        for link in delayed_only_here:
             counter = "requests" if link[0] == CLIENTS else "delayed"
             earlier = getattr(self._latest.get(link, LinkCounts()), counter)
             self._hidden[link, counter] += getattr(counts[link], counter) - earlier
@@ -117,10 +124,12 @@ class DelayLayer:
         return await self._network.probe(links, timeout_s + delay_s)
 
     async def _round_trip(self, link: Link, timeout_s: float = 2.0) -> int | None:
+        """Measures a round trip, and subtracts this layer's shortest delay in both directions."""
         delay_s = _longest_s(self._links, of_clients=False)
         trip_ns = await self._network.round_trip(link, timeout_s + 2 * delay_s)
         if trip_ns is None:
             return None
-        whole = node_of(link[0]), link[1]
-        ways = (self._links.get(way, LinkBehaviour()) for way in (whole, whole[::-1]))
+        there = node_of(link[0]), link[1]
+        back = there[::-1]
+        ways = (self._links.get(way, LinkBehaviour()) for way in (there, back))
         return max(0, trip_ns - sum(how.delay_ns - how.jitter_ns for how in ways))

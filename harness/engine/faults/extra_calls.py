@@ -95,6 +95,7 @@ class Probes(ExtraCalls):
         return self.workers[1 if len(self.workers) > 1 else 0]
 
     def _room(self) -> int:
+        """How many more additional calls may be open now."""
         return MOST_OPEN + len(self.workers) - len(self.workers[0].journal.open)
 
     def burst(self, node: str, clients: int, calls: int = 1) -> None:
@@ -102,6 +103,7 @@ class Probes(ExtraCalls):
         self._writer().burst(node, min(clients, (self._room() + 1) // 2), calls)
 
     def write(self, node: str) -> None:
+        """Sends one write of the workload to a node, if possible the last write of its key."""
         worker = self._writer()
         workload = worker.workload
         if not (has_free_writes(workload.functions) and worker.is_running and self._room() > 0):
@@ -110,8 +112,10 @@ class Probes(ExtraCalls):
         if take_key := WorkloadTraits.of(workload).last_writes:
             take_key()  # The threads may still have open writes of this first key.
             calls = take_key()
-        if call := next((it for it in calls if it and not only_reads(it)), None):
-            self.tasks.create_task(self._send(node, [call]))
+        for call in calls:
+            if call and not only_reads(call):
+                self.tasks.create_task(self._send(node, [call]))
+                return
 
     def read_back(self, nodes: Collection[str], keys: int) -> None:
         # The load soon leaves a key, and a snapshot may repair a node before the final reads.
@@ -121,6 +125,7 @@ class Probes(ExtraCalls):
                 self.tasks.create_task(self._send(node, reads))
 
     def _reads(self) -> Iterator[Call]:
+        """Yields the reads that show the recent acknowledged changes, the newest first."""
         worker = self.workers[0]
         for ended in reversed(worker.journal.operations[-RECENT:]):
             is_done = ended.outcome is Outcome.OK

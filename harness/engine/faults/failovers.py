@@ -55,7 +55,8 @@ Hold = Callable[[FaultRecord], Awaitable[FaultRecord]]
 
 def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
     """The plan with the faults that a run injected, at their real times. It no longer adapts."""
-    records, schedule = {fault.id: fault for fault in faults}, []
+    records = {fault.id: fault for fault in faults}
+    schedule = []
     plan = with_visited_points(plan, faults)
     if not plan.adapts:
         return plan
@@ -65,8 +66,8 @@ def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
             duration_ns = held_ns if isinstance(held_ns, int) else step.duration_ns
             certain = replace(step.fault, only_if=())
             schedule.append(FaultStep(step.id, fault.asked_ns, duration_ns, certain))
-    kinds = {it.fault.kind for it in schedule}
-    end_ns = max((it.ended_ns or 0 for it in faults), default=0) + TAIL_NS
+    kinds = {step.fault.kind for step in schedule}
+    end_ns = max((record.ended_ns or 0 for record in faults), default=0) + TAIL_NS
     spec = replace(
         plan.spec,
         nemeses=tuple(name for name in plan.spec.nemeses if parse_fault(name).family in kinds),
@@ -88,10 +89,11 @@ def _aimed(step: FaultStep, fault: FaultRecord | None, plan: Plan) -> FaultStep:
         return step
     if not isinstance(steps, tuple) or not isinstance(step.fault.params.get(STEPS, ()), tuple):
         return step  # A plug-in has a figure or a parameter of its own with this name.
-    if STORY in fault.took_effect.figures and ROUNDS in step.fault.params:
+    is_walk = STORY in fault.took_effect.figures
+    if is_walk and ROUNDS in step.fault.params:
         return step  # Its record has the steps of all rounds.
     params = {**step.fault.params, STEPS: steps}
-    if plan.simulated and STORY in fault.took_effect.figures and STEPS not in step.fault.params:
+    if plan.simulated and is_walk and STEPS not in step.fault.params:
         params[AS_CHOSEN] = True  # The proof of a walk is a part of the run's digest.
     return replace(step, fault=replace(step.fault, params=params))
 
@@ -99,16 +101,16 @@ def _aimed(step: FaultStep, fault: FaultRecord | None, plan: Plan) -> FaultStep:
 def has_failover(fault: FaultRecord, operations: Iterable[Operation], nodes: Sequence[str]) -> bool:
     """Whether the majority that a fault spared acknowledged a write before the fault ended."""
     times = _acknowledged(operations, spared_majority(fault, nodes), fault.began_ns or 0)
-    return any(it < (fault.healing_ns or 0) for it in times)
+    return any(at_ns < (fault.healing_ns or 0) for at_ns in times)
 
 
 def _acknowledged(
     operations: Iterable[Operation], nodes: Collection[str], since_ns: int
 ) -> Iterator[int]:
     """The times at which the nodes acknowledged writes that began after ``since_ns``."""
-    for it in operations:
-        if is_acknowledged(it, nodes, since_ns) and it.end is not None:
-            yield it.end
+    for operation in operations:
+        if is_acknowledged(operation, nodes, since_ns) and operation.end is not None:
+            yield operation.end
 
 
 @dataclass(slots=True)
@@ -137,6 +139,7 @@ class AdaptiveSchedule:
     _failover_ns: int = 0
     _owed_ns: int = 0
     _seen: bool = False
+    """Whether a failover has succeeded in this run."""
 
     async def run(
         self,
@@ -149,32 +152,27 @@ class AdaptiveSchedule:
         Periods that would begin after the load are left out, unless a nemesis, a variant or an aim
         that the user has named had no fault yet. A useless period gives its time to the next ones.
         """
-        is_given = "recovery_timeout_s" in spec.given
-        default_s = min(spec.recovery_timeout_s, spec.time_limit_s)
-        self.patience_ns = round((spec.recovery_timeout_s if is_given else default_s) * SECOND)
-        self._failover_ns = self.patience_ns
-        self._owed_ns = round(self.seen.promises.failover_limit_s(spec.recovery_timeout_s) * SECOND)
-        if spec.optional and not is_given:
-            self._failover_ns = OPTIONAL_S * SECOND
+        self._set_limits(spec)
         load_ns = round(spec.time_limit_s * SECOND)
         self.end_ns = load_ns
         ended_ns = 0
-        had: Counter[tuple[str, str]] = Counter()
+        injected: Counter[tuple[str, str]] = Counter()
         left_out: list[str] = []
         named = Counter((name.family, name.aim) for name in map(parse_fault, spec.nemeses))
         planned = periods_of(schedule)
         starts = deque(planned)
         is_extended = False
-        for whole in planned.values():
-            period = [step for step in whole if await is_useful(step.fault)]
+        for planned_period in planned.values():
+            period = [step for step in planned_period if await is_useful(step.fault)]
             if not period:
                 continue
             faults = (step.fault for step in period if step.fault.kind not in spec.optional)
             kinds = [(fault.kind, fault.aim) for fault in faults]
-            new = any(
-                had[kind, aim] < max(1, named[kind, aim], named[kind, ""]) for kind, aim in kinds
+            is_required = any(
+                injected[kind, aim] < max(1, named[kind, aim], named[kind, ""])
+                for kind, aim in kinds
             )
-            if ended_ns and (new or self.journal.now() + TAIL_NS < self.end_ns):
+            if ended_ns and (is_required or self.journal.now() + TAIL_NS < self.end_ns):
                 await self._write(self.nodes, ended_ns, "after the fault")
                 if self.repair and not await self.pause(0):
                     await self.repair()
@@ -182,19 +180,29 @@ class AdaptiveSchedule:
                 return
             at_ns = max(starts.popleft(), self.journal.now() + RECOVERED_NS)
             is_late = at_ns + TAIL_NS >= self.end_ns
-            if new and is_late and takes_turns(spec) and not is_extended:
+            if is_required and is_late and takes_turns(spec) and not is_extended:
                 is_extended = True
                 self.journal.note("The load continues until each service has had each named fault.")
-            if new or not is_late:
+            if is_required or not is_late:
                 await self._period(period, at_ns)
                 ended_ns = self.journal.now()
-                had.update(kinds)
+                injected.update(kinds)
             else:
                 left_out += [step.id for step in period]
         if left_out and not (spec.optional or takes_turns(spec)):
             self.journal.note(f"No time was left for {' '.join(left_out)}. Raise --time-limit.")
         if ended_ns and ended_ns + TAIL_NS > load_ns:
             await self._until(ended_ns + TAIL_NS)
+
+    def _set_limits(self, spec: RunSpec) -> None:
+        """Sets the longest waits: in general, for a failover, and for a failover that is owed."""
+        is_given = "recovery_timeout_s" in spec.given
+        default_s = min(spec.recovery_timeout_s, spec.time_limit_s)
+        self.patience_ns = round((spec.recovery_timeout_s if is_given else default_s) * SECOND)
+        self._failover_ns = self.patience_ns
+        self._owed_ns = round(self.seen.promises.failover_limit_s(spec.recovery_timeout_s) * SECOND)
+        if spec.optional and not is_given:
+            self._failover_ns = OPTIONAL_S * SECOND
 
     async def _period(self, period: Sequence[FaultStep], at_ns: int) -> None:
         """Injects faults that overlap. The others begin only after the first one's failover.
@@ -210,18 +218,20 @@ class AdaptiveSchedule:
             return
         alone_ns = others[0].at_ns - first.at_ns if others else first.duration_ns
 
-        inner: list[asyncio.Task[None]] = []
+        inner_faults: list[asyncio.Task[None]] = []
 
         def begin_others() -> None:
+            """Starts the other faults with their planned distances. A second call does nothing."""
             late_ns = self.journal.now() - first.at_ns - alone_ns
             for step in others:
                 late = replace(step, at_ns=step.at_ns + late_ns)
                 task = group.create_task(self.inject(late, None))
                 if step.at_ns + step.duration_ns < first.at_ns + first.duration_ns:
-                    inner.append(task)
+                    inner_faults.append(task)
             others.clear()
 
         async def hold(fault: FaultRecord) -> FaultRecord:
+            """Waits until the first fault is to end. Returns its record with the measured times."""
             began_ns = self.journal.now()
             await self._until(began_ns + alone_ns)
             figures = {}
@@ -231,9 +241,9 @@ class AdaptiveSchedule:
             if served_ns is not None:
                 await self._until(served_ns + HOLD_NS)
                 figures[FAILOVER] = (served_ns - (fault.began_ns or 0)) // MILLISECOND
-            if served_ns is not None and inner:
+            if served_ns is not None and inner_faults:
                 # Another fault may have to wait for this one, so each wait has a limit.
-                await asyncio.wait(inner, timeout=INNER_S)
+                await asyncio.wait(inner_faults, timeout=INNER_S)
                 spared = spared_majority(fault, self.nodes)
                 again_ns = await self._write(spared, self.journal.now(), f"during {fault.id}")
                 await self._until((again_ns or 0) + HOLD_NS)
@@ -253,26 +263,30 @@ class AdaptiveSchedule:
         Returns the time of this write. None if there was no such write, or no reason to wait.
         """
         spared = spared_majority(fault, self.nodes)
-        if (
-            not (spared and self.seen.fails_over)
-            or fault.began_ns is None
-            or (planned_ns < SHORT_NS and self._seen)
-        ):
+        if not (spared and self.seen.fails_over) or fault.began_ns is None:
+            return None
+        if planned_ns < SHORT_NS and self._seen:
             return None
         is_owed = bool(owing_majority(fault, self.nodes, self.seen.promises) and self.patience_ns)
         at_ns = await self._write(spared, fault.began_ns, f"during {fault.id}", is_owed=is_owed)
-        if at_ns is not None and at_ns - fault.began_ns > SHORT_NS and not self._seen:
-            self.journal.note(f"The failover took {show_ms(at_ns - fault.began_ns)}.")
-        if at_ns is not None:
-            self._seen = True
-            if fault.resolved.get("leader") not in (None, *spared):
-                self.seen.failovers_s.append((at_ns - fault.began_ns) / SECOND)
+        if at_ns is None:
+            return None
+        took_ns = at_ns - fault.began_ns
+        if took_ns > SHORT_NS and not self._seen:
+            self.journal.note(f"The failover took {show_ms(took_ns)}.")
+        self._seen = True
+        has_hit_leader = fault.resolved.get("leader") not in (None, *spared)
+        if has_hit_leader:
+            self.seen.failovers_s.append(took_ns / SECOND)
         return at_ns
 
     async def _write(
         self, nodes: Collection[str], since_ns: int, when: str, *, is_owed: bool = False
     ) -> int | None:
         """Waits until one of the nodes acknowledges a write that began after ``since_ns``.
+
+        Returns the time of the acknowledgement, or None. If the write ``is_owed``, additional
+        clients try too, and at last fresh ones. ``when`` describes the moment for the user.
 
         A wait without success is the last one of its kind. The check ``outages`` judges it.
         """
@@ -281,12 +295,13 @@ class AdaptiveSchedule:
         limit_ns = min(self.patience_ns, self._failover_ns) if is_failover else self.patience_ns
         if is_owed:
             limit_ns = self._owed_ns
-        entries, done = self.seen.called_for(nodes), 0
+        entries = self.seen.called_for(nodes)
+        examined = 0
         while True:
-            operations = self.journal.operations[done:]
+            operations = self.journal.operations[examined:]
             for at_ns in _acknowledged(operations, entries, since_ns):
                 return at_ns
-            done += len(operations)
+            examined += len(operations)
             if self.journal.now() >= since_ns + limit_ns or await self.pause(POLL_S):
                 break
             if is_owed and self.journal.now() >= probed_ns + limit_ns // PROBES:
@@ -295,7 +310,7 @@ class AdaptiveSchedule:
                     self.seen.write(node)
         if is_owed and not await self.pause(0):
             await self.write_afresh(entries)
-            for at_ns in _acknowledged(self.journal.operations[done:], entries, since_ns):
+            for at_ns in _acknowledged(self.journal.operations[examined:], entries, since_ns):
                 return at_ns
         if self.patience_ns and not await self.pause(0):
             self.journal.note(

@@ -65,8 +65,8 @@ class FirstReads:
     def _telling(self, operations: Iterator[Operation]) -> Iterator[Call]:
         """The reads that must return data, as far as these operations show."""
         for done in operations:
-            call, called = done.call, done.call.function
-            if done.outcome is not Outcome.OK or called.session or called.local:
+            call = done.call
+            if done.outcome is not Outcome.OK or call.function.session or call.function.local:
                 continue
             if read := read_after(call, self.worker.workload.functions):
                 yield read
@@ -74,6 +74,7 @@ class FirstReads:
                 yield call
 
     async def _read(self, node: str, reads: list[Call], may_call: Callable[[], bool]) -> None:
+        """Sends each read until the node answers it. Gives up :data:`LIMIT_S` after the start."""
         try:
             async with self.worker.guest(node) as send:
                 while reads and self.worker.is_running and self._age_s(node) < LIMIT_S:
@@ -91,7 +92,7 @@ class FirstReads:
         return (self.worker.journal.now() - self._started_ns[node]) / SECOND
 
     async def _listens(self, node: str) -> bool:
-        """True also if the runtime cannot tell."""
+        """Whether a node has opened a port since its start. True if the runtime cannot tell."""
         if node in self._listening:
             return True
         network = self.worker.cluster.network

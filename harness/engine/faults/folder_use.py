@@ -50,13 +50,17 @@ LEAST_BYTES = 64
 
 
 async def folders_used(injector: Injector, spec: RunSpec, load_ns: int) -> FoldersUsed | None:
-    """The use after the recovery. None unless the user's own servers have tested disks."""
+    """Returns how each tested service has used its data folders.
+
+    The result is None unless the run had faults, and the user's own servers have tested disks.
+    ``load_ns`` is the duration of the load.
+    """
     tracker = tracker_of(injector.cluster)
-    is_users = spec.server or spec.compose or spec.services or spec.is_embedded
-    if tracker is None or not (is_users and injector.records):
+    has_own_servers = spec.server or spec.compose or spec.services or spec.is_embedded
+    if tracker is None or not (has_own_servers and injector.records):
         return None
     services = spec.services or [Service("", injector.cluster.nodes)]
-    tested = (one for one in services if one.name not in spec.trusted)
+    tested = (candidate for candidate in services if candidate.name not in spec.trusted)
     # Only the second half of the load counts, because caches and settings are written early.
     since = time.time() - (injector.journal.now() - load_ns / 2) / SECOND
     uses = [await _use_of(service, injector, tracker, since) for service in tested]
@@ -68,9 +72,15 @@ async def folders_used(injector: Injector, spec: RunSpec, load_ns: int) -> Folde
 def _aims_at_disks(injector: Injector, spec: RunSpec) -> tuple[str, ...]:
     """The aims of the faults of disks that the user has asked for."""
     aims: set[str] = set()
-    for name in (parse_fault(fault) for fault in spec.nemeses if fault not in spec.optional):
+    for fault in spec.nemeses:
+        if fault in spec.optional:
+            continue
+        name = parse_fault(fault)
         nemesis = injector.nemeses.get(name.family)
-        if nemesis and capability_of(nemesis, parse_values(name, nemesis)[0]) in NEEDS_DISKS:
+        if not nemesis:
+            continue
+        variant = parse_values(name, nemesis)[0]
+        if capability_of(nemesis, variant) in NEEDS_DISKS:
             aims.update(names_in(name.aim) or [EACH])
     return tuple(sorted(aims))
 
@@ -78,11 +88,17 @@ def _aims_at_disks(injector: Injector, spec: RunSpec) -> tuple[str, ...]:
 async def _use_of(
     service: Service, injector: Injector, tracker: TracksFiles, since: float
 ) -> FolderUse:
+    """Measures the disks of a service. If they have few syncs, looks for data outside them.
+
+    ``since`` is the Unix time from which a change of such a file counts.
+    """
     nodes = [node for node in service.nodes if node in injector.cluster.nodes]
     disks = [] if service.trusted else await _disks_of(nodes, tracker)
     syncs = sum(disk.syncs for disk in disks)
-    done = (call for call in injector.journal.operations if call.outcome is Outcome.OK)
-    writes = sum(call.call.function.changes for call in done)
+    done = (
+        operation for operation in injector.journal.operations if operation.outcome is Outcome.OK
+    )
+    writes = sum(operation.call.function.changes for operation in done)
     is_busy = syncs > SYNCS_PER_WRITE * writes
     down = {node for fault in injector.records.values() for node in fault.nodes_with(Effect.DOWN)}
     return FolderUse(

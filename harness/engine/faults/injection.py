@@ -183,7 +183,52 @@ class Injector:
         ``spec`` has the time limits. With ``adapts``, faults wait for failovers within them, and
         :class:`AdaptiveSchedule` calls ``repair``.
         """
-        journal, self._extra = self.journal, extra
+        self._prepare(schedule, spec, extra, adapts=adapts)
+        try:
+            before_faults_s = (
+                min((step.at_ns - RECOVERED_NS for step in schedule), default=0) / SECOND
+            )
+            if (self.paced and before_faults_s > 0) or (schedule and self.aiming.spec.services):
+                limit_s = max(before_faults_s, TRAFFIC_S) if self.has_load else 1
+                await self.aiming.survey(self._seen, limit_s, counts=self.has_load)
+            if spec is None or not adapts:
+                async with asyncio.TaskGroup() as group:
+                    for step in schedule:
+                        if await self.aiming.is_useful(step.fault):
+                            group.create_task(self._in_turn(step), name=step.id)
+            else:
+                adaptive = AdaptiveSchedule(
+                    journal=self.journal,
+                    nodes=self.cluster.nodes,
+                    inject=self._in_turn,
+                    pause=self._pause,
+                    seen=self._seen,
+                    repair=repair,
+                    write_afresh=self.write_afresh,
+                )
+                await adaptive.run(schedule, spec, self.aiming.is_useful)
+            if self._left_out:
+                late = f"{self._left_out} of {len(schedule)} faults"
+                self.journal.note(f"No time was left for {late}, because earlier ones took longer.")
+            # An overlapping fault may have kept others from being undone. It is over now.
+            self._time.end_now()
+            await self._undo_again(lambda _: True)
+        finally:
+            self.done = True
+            if self._begun:
+                self.journal.phase("heal")
+
+    def _prepare(
+        self,
+        schedule: tuple[FaultStep, ...],
+        spec: RunSpec | None,
+        extra: ExtraCalls,
+        *,
+        adapts: bool,
+    ) -> None:
+        """Sets up the observations that faults share, their aiming and their time limits."""
+        journal = self.journal
+        self._extra = extra
         self._seen = Observations(
             journal.operations,
             journal.now,
@@ -210,39 +255,8 @@ class Injector:
             self._time.recovery_ns = self._seen.longest_recovery_s * SECOND
             if not adapts:
                 # A plan that was shrunk or written by hand may have faults after its load.
-                ends = [it.at_ns + it.duration_ns for it in schedule]
+                ends = [step.at_ns + step.duration_ns for step in schedule]
                 self._time.end_ns = max([spec.time_limit_s * SECOND, *ends])
-        try:
-            first_s = min((step.at_ns - RECOVERED_NS for step in schedule), default=0) / SECOND
-            if (self.paced and first_s > 0) or (schedule and self.aiming.spec.services):
-                limit_s = max(first_s, TRAFFIC_S) if self.has_load else 1
-                await self.aiming.survey(self._seen, limit_s, counts=self.has_load)
-            if spec is None or not adapts:
-                async with asyncio.TaskGroup() as group:
-                    for step in schedule:
-                        if await self.aiming.is_useful(step.fault):
-                            group.create_task(self._in_turn(step), name=step.id)
-            else:
-                adaptive = AdaptiveSchedule(
-                    journal,
-                    self.cluster.nodes,
-                    self._in_turn,
-                    self._pause,
-                    self._seen,
-                    repair,
-                    write_afresh=self.write_afresh,
-                )
-                await adaptive.run(schedule, spec, self.aiming.is_useful)
-            if self._left_out:
-                late = f"{self._left_out} of {len(schedule)} faults"
-                self.journal.note(f"No time was left for {late}, because earlier ones took longer.")
-            # An overlapping fault may have kept others from being undone. It is over now.
-            self._time.end_now()
-            await self._undo_again(lambda _: True)
-        finally:
-            self.done = True
-            if self._begun:
-                self.journal.phase("heal")
 
     @asynccontextmanager
     async def holding(self, step: FaultStep, spec: RunSpec) -> AsyncIterator[FaultRecord]:
@@ -260,8 +274,11 @@ class Injector:
         """
         self._seen.last_refusal = ""
         other = Injector(self.cluster, self.target, self.nemeses, Journal(), claims=self.claims)
-        other._extra, other._seen, other.aiming = NO_CALLS, self._seen, self.aiming
-        other._time.end_ns, other._time.recovery_ns = limit_s * SECOND, self._time.recovery_ns
+        other._extra = NO_CALLS
+        other._seen = self._seen
+        other.aiming = self.aiming
+        other._time.end_ns = limit_s * SECOND
+        other._time.recovery_ns = self._time.recovery_ns
         async with other._injected(step, fault, {}, other._time.left_s):
             pass
         record = other.records[step.id]
@@ -292,11 +309,17 @@ class Injector:
 
     async def _undo_again(self, wanted: Callable[[FaultRecord], bool]) -> None:
         """Tries again to undo faults where this has failed. They share one time limit."""
-        for fault in [it for it in self._not_undone if wanted(self.records[it[1].id])]:
-            self._not_undone = [it for it in self._not_undone if it is not fault]
-            await shielded(self._end(*fault))
+        due = []
+        for entry in self._not_undone:
+            _, context, _ = entry
+            if wanted(self.records[context.id]):
+                due.append(entry)
+        for entry in due:
+            self._not_undone = [other for other in self._not_undone if other is not entry]
+            await shielded(self._end(*entry))
 
     async def _in_turn(self, step: FaultStep, hold: Hold | None = None) -> None:
+        """Injects a fault at its time, once the earlier faults of its nemesis have ended."""
         traffic = await self._traffic(step)
         await self._pause((step.at_ns - self.journal.now()) / 1e9)
         async with self._turns[step.fault.kind]:
@@ -320,7 +343,7 @@ class Injector:
         if not isinstance(network, CountsTraffic) or not needed or left_s < TRAFFIC_S:
             return {}
         stopped = await self._pause(left_s - RECOVERED_NS / SECOND)
-        if stopped or any(it.ended_ns is None for it in self.records.values()):
+        if stopped or any(record.ended_ns is None for record in self.records.values()):
             return {}
         return await self.aiming.count_packets(TRAFFIC_S)
 
@@ -334,6 +357,7 @@ class Injector:
         return usual_s + (processes.start_limit_s if isinstance(processes, Supervised) else 0)
 
     async def _step(self, step: FaultStep, traffic: Mapping[Link, int], hold: Hold | None) -> None:
+        """Keeps a fault in force for its duration, or until ``hold`` returns."""
         fault = self.nemeses[step.fault.kind].fault(step.fault)
         async with self._injected(step, fault, traffic, self._time.left_s) as active:
             if active.record.began_ns is None:
@@ -360,6 +384,8 @@ class Injector:
         return proof.plus(f"; lasted {show_ms(lasted_ns)}", lasted_ms=lasted_ns // MILLISECOND)
 
     async def _with_parts(self, step: FaultStep, whole: HasParts, context: FaultContext) -> None:
+        """Lets a fault inject its parts, and then undoes those that are still in force."""
+
         def inject(
             part: str, fault: Fault, data: Mapping[str, Value], limit_s: float
         ) -> AbstractAsyncContextManager[object]:
@@ -396,28 +422,38 @@ class Injector:
         data: Mapping[str, Value] | None = None,
     ) -> AsyncIterator[_Active]:
         """Keeps a fault in force during the block. Then checks its effect, and undoes it."""
-        log, kind = EffectLog(self.journal.now), step.fault.kind
-        cluster = Recorder(self.cluster, log, self._server_starting).cluster
+        log = EffectLog(self.journal.now)
         context = FaultContext(
-            cluster,
-            self.target,
-            step.id,
-            self.claims,
-            traffic,
-            left_s,
-            self._burst,
-            log,
-            self._seen,
-            self.aiming.spec.services,
+            cluster=Recorder(self.cluster, log, self._server_starting).cluster,
+            target=self.target,
+            id=step.id,
+            claims=self.claims,
+            traffic=traffic,
+            left_s=left_s,
+            burst=self._burst,
+            effects=log,
+            seen=self._seen,
+            services=self.aiming.spec.services,
         )
         context, facts = self.aiming.narrowed(context, step.fault)
         facts.update(data or {})
-        record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, facts, _NOT_YET, _NOT_YET)
+        record = FaultRecord(
+            id=step.id,
+            kind=step.fault.kind,
+            asked_ns=step.at_ns,
+            began_ns=None,
+            ended_ns=None,
+            words=step.fault.kind,
+            resolved=facts,
+            took_effect=_NOT_YET,
+            healed=_NOT_YET,
+        )
         active = _Active(context, record)
         self._in_force.add(step.id)
         try:
             active.record = await self._begin(fault, context, record)
-            has_begun, since_ns = active.record.began_ns is not None, self.journal.now()
+            has_begun = active.record.began_ns is not None
+            since_ns = self.journal.now()
             if has_begun:
                 self._extra.fault_begun(active.record)
             yield active
@@ -434,14 +470,19 @@ class Injector:
             undoing = replace(context, left_s=self._time.left_to_undo_s)
             # Shielded, because a cancellation must not interrupt the undoing that it causes.
             await shielded(self._end(fault, undoing, active.record))
+        self._note_request(step, fault, active)
+
+    def _note_request(self, step: FaultStep, fault: Fault, active: _Active) -> None:
+        """If a fault is an operator's request, remembers that it has worked, or failed since."""
         traits = FaultTraits.of(fault)
         if traits.method and traits.again and active.record.took_effect.holds:
-            nodes = tuple(context.cluster.nodes)
+            nodes = tuple(active.context.cluster.nodes)
             self.requests[traits.method] = Request(traits.method, step, nodes, traits.again)
         elif traits.method in self.requests:
             self.requests[traits.method].has_failed_since = True
 
     async def _begin(self, fault: Fault, context: FaultContext, record: FaultRecord) -> FaultRecord:
+        """Begins a fault, and returns its stored record. After an error, it has no ``began_ns``."""
         try:
             async with asyncio.timeout(self._limit_s(BEGIN_LIMIT_S)):
                 resolved: Resolved = returned(await fault.begin(context), Resolved, fault.begin)
@@ -477,6 +518,7 @@ class Injector:
             return Proof(False, f"the effect could not be checked: {why}")
 
     async def _end(self, fault: Fault, context: FaultContext, record: FaultRecord) -> None:
+        """Undoes a fault, and stores its record. If this fails, keeps the fault for another try."""
         record = replace(record, healing_ns=record.healing_ns or self.journal.now())
         limit_s = self._limit_s(max(END_LIMIT_S, self._seen.longest_recovery_s + PROVE_LIMIT_S))
         try:

@@ -61,6 +61,7 @@ class LastWrites:
             self.tasks.create_task(self._until_return(visit))
 
     def _visits(self, fault: FaultRecord) -> list[_Visit]:
+        """Returns a visit for each called voter outside the majority that a fault has spared."""
         nodes = self.worker.cluster.nodes
         spared = spared_majority(fault, nodes)
         called = [node for node in called_nodes(self.worker.cluster) if node in fault.voters(nodes)]
@@ -81,9 +82,10 @@ class LastWrites:
         return forbidden or returned or not self.worker.is_running
 
     async def _until_return(self, visit: _Visit) -> None:
+        """Starts a further client whenever the node has had no new write for a while."""
         waiting: set[asyncio.Task[None]] = set()
         while not self._is_over(visit):
-            waiting = {it for it in waiting if not it.done()}
+            waiting = {task for task in waiting if not task.done()}
             quiet_s = (self.worker.journal.now() - visit.called_ns) / SECOND
             if quiet_s >= self._every_s(visit) and len(waiting) < MOST:
                 visit.newest = self.tasks.create_task(self._write(visit))
@@ -95,10 +97,12 @@ class LastWrites:
         calls = self._key(visit.spare)
         async with self.worker.guest(visit.node) as send:
             while not self._is_over(visit):
-                visit.called_ns, undone_s = self.worker.journal.now(), self._undone_s(visit)
+                visit.called_ns = self.worker.journal.now()
+                is_after_fault = self._undone_s(visit) > 0
                 done = await send(next(calls))
                 if is_answer(done.outcome, done.error):
-                    visit.answers += undone_s > 0
+                    if is_after_fault:
+                        visit.answers += 1
                     return
                 await asyncio.sleep(self._every_s(visit) / 2)
                 if visit.newest is not asyncio.current_task():

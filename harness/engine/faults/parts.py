@@ -42,6 +42,7 @@ class InjectedParts:
     """The number of parts in each step."""
 
     async def begin(self, fault: Fault, data: Mapping[str, Value], limit_s: float) -> FaultRecord:
+        """Begins a part. Its id is ``whole.step``, or ``whole.step.2`` for the second of a step."""
         step = data.get(STEP, self._begun.total() + 1)
         self._begun[step] += 1
         part = f"{self.whole}.{step}"

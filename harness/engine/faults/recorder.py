@@ -48,27 +48,40 @@ class Recorder:
         self._log = log
         self._on_start = on_start
         self._cuts: dict[str, list[Link]] = {}
-        parts = ["processes", "network", *["disks"] * isinstance(cluster, HasDisks)]
-        parts += ["clocks"] * hasattr(cluster, "clocks")
-        self.cluster = view_of(cluster, **{it: self._view(getattr(cluster, it)) for it in parts})
+        parts = ["processes", "network"]
+        if isinstance(cluster, HasDisks):
+            parts.append("disks")
+        if hasattr(cluster, "clocks"):
+            parts.append("clocks")
+        views = {part: self._view(getattr(cluster, part)) for part in parts}
+        self.cluster = view_of(cluster, **views)
 
     def _view(self, part: T) -> T:
-        wrappers: dict[str, Act] = {it: partial(self._on_node, it) for it in BEGINS | ENDS}
+        """Returns a view of a part of the cluster, whose methods record their effects."""
+        wrappers: dict[str, Act] = {name: partial(self._on_node, name) for name in BEGINS | ENDS}
         wrappers |= {"cut": self._cut, "damage": self._damage, "trouble": self._trouble}
         wrappers |= {"skew": self._skew, "skew_processes": partial(self._skew, in_log=True)}
-        offered = (it for it in wrappers if hasattr(part, it))
-        return view_of(part, **{it: partial(wrappers[it], getattr(part, it)) for it in offered})
+        offered = (name for name in wrappers if hasattr(part, name))
+        return view_of(
+            part, **{name: partial(wrappers[name], getattr(part, name)) for name in offered}
+        )
 
     async def _on_node(self, name: str, act: Act, /, node: str, *more: Any, **named: Any) -> Any:
+        """Calls the method ``act``, and records the effects that its ``name`` begins or ends.
+
+        After a power loss, it also records what the disk has lost.
+        """
         at_ns = self._log.now()
         for kind in ENDS.get(name, ()):
             self._log.end(kind, (node,))
         if name in ("start", "change_version"):
             self._on_start(node)
         result = await act(node, *more, **named)
-        self._log.spans += [EffectSpan(it, (node,), (), at_ns) for it in BEGINS.get(name, ())]
+        self._log.spans += [
+            EffectSpan(effect, (node,), (), at_ns) for effect in BEGINS.get(name, ())
+        ]
         if name == "power_off" and (disks := tracker_of(self.cluster)):
-            place = len(self._log.spans) - 1
+            place = len(self._log.spans) - 1  # POWER_LOST is the last effect of a power loss.
             lost = await disks.last_loss(node)
             self._log.spans[place] = replace(
                 self._log.spans[place],
@@ -88,7 +101,7 @@ class Recorder:
     ) -> None:
         self._log.end(Effect.CUT, links=self._cuts.pop(owner, ()))
         await act(owner, drops, **named)
-        if links := [(it, to) for to, senders in drops.items() for it in senders]:
+        if links := [(sender, to) for to, senders in drops.items() for sender in senders]:
             self._cuts[owner] = links
             self._log.begin(Effect.CUT, links=links)
 
@@ -96,23 +109,33 @@ class Recorder:
         self._log.end(Effect.CLOCK_SKEWED, (node,))
         await act(node, skew)
         if skew != ClockSkew():
-            at_ns, shown = self._log.now(), skew if in_log else None
+            at_ns = self._log.now()
+            shown = skew if in_log else None
             self._log.spans.append(EffectSpan(Effect.CLOCK_SKEWED, (node,), (), at_ns, skew=shown))
 
     async def _damage(self, act: Act, /, node: str, how: str) -> Any:
         at_ns = self._log.now()
-        if (place := await act(node, how)) is not None:
-            kinds = [Effect.DISK_DAMAGED, *[Effect.TAIL_LOST] * (how in ("truncate", "torn"))]
-            self._log.spans += [EffectSpan(it, (node,), (), at_ns, detail=place) for it in kinds]
+        place = await act(node, how)
+        if place is not None:
+            kinds = [Effect.DISK_DAMAGED]
+            if how in ("truncate", "torn"):
+                kinds.append(Effect.TAIL_LOST)
+            self._log.spans += [
+                EffectSpan(kind, (node,), (), at_ns, detail=place) for kind in kinds
+            ]
         return place
 
     async def _trouble(self, act: Act, /, node: str, trouble: DiskTrouble) -> None:
+        """Replaces the effects of a disk's earlier trouble with those of ``trouble``.
+
+        If the disk was failing until now, that span gets the first file that the disk refused.
+        """
         at_ns = self._log.now()
         await act(node, trouble)
-        failing = [
+        failing_places = [
             place
-            for place, it in enumerate(self._log.spans)
-            if (it.kind, it.nodes, it.end_ns) == (Effect.DISK_FAILING, (node,), None)
+            for place, span in enumerate(self._log.spans)
+            if (span.kind, span.nodes, span.end_ns) == (Effect.DISK_FAILING, (node,), None)
         ]
         fails = trouble.full or trouble.read_only or trouble.broken or trouble.loses_sync
         effects = {
@@ -124,6 +147,8 @@ class Recorder:
             self._log.end(kind, (node,))
             if is_on:
                 self._log.spans.append(EffectSpan(kind, (node,), (), at_ns))
-        if failing and isinstance(self.cluster, HasDisks) and tracker_of(self.cluster):
+        if failing_places and isinstance(self.cluster, HasDisks) and tracker_of(self.cluster):
             file = (await self.cluster.disks.counts(node)).first_refused
-            self._log.spans[failing[0]] = replace(self._log.spans[failing[0]], detail=file)
+            self._log.spans[failing_places[0]] = replace(
+                self._log.spans[failing_places[0]], detail=file
+            )

@@ -27,9 +27,12 @@ class RequestedFaults:
     def __init__(
         self, plan: Plan, records: Mapping[str, FaultRecord], wholes: Collection[str]
     ) -> None:
-        self._nodes, self._records, self._wholes = plan.nodes, records, wholes
+        self._nodes = plan.nodes
+        self._records = records
+        self._wholes = wholes
         names = [*map(parse_fault, plan.spec.nemeses)]
         self._ids = defaultdict[tuple[str, ...], set[str]](set)
+        """Each request (nemesis, aim and variants) → the ids of the faults that fulfil it."""
         for step in plan.schedule:
             fault = step.fault
             named = (name.variant for name in names if name.family == fault.kind and name.variant)
@@ -37,12 +40,12 @@ class RequestedFaults:
             self._ids[fault.kind, fault.aim, *variants].add(step.id)
 
     def had_begun(self, at_ns: int) -> bool:
-        """Whether each had begun at this time."""
+        """Whether a fault of each request had begun at this time."""
         begun = {fault.id for fault in self._records.values() if self._had_begun(fault, at_ns)}
         return all(ids & begun for ids in self._ids.values())
 
     async def await_ends(self) -> None:
-        """Waits until each has taken effect and has ended. This may never happen."""
+        """Waits until a fault of each request has taken effect and ended. This may never happen."""
         while True:
             faults = self._records.values()
             ended = {fault.id for fault in faults if fault.ended_ns and fault.had_any_effect}
@@ -51,7 +54,10 @@ class RequestedFaults:
             await asyncio.sleep(POLL_S)
 
     def _had_begun(self, fault: FaultRecord, at_ns: int) -> bool:
-        """A fault with parts counts after many of them, or when it has stopped all servers."""
+        """Whether a fault had begun at this time, and has not ended without an effect.
+
+        A fault with parts counts only after many parts, or after one that stopped all voters.
+        """
         if fault.began_ns is None or fault.began_ns > at_ns:
             return False
         if fault.id not in self._wholes:

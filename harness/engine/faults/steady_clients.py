@@ -57,7 +57,10 @@ def _some(reads: Iterable[Call]) -> list[Call]:
 
 
 def has_free_writes(functions: frozenset[str]) -> bool:
-    """A call that depends on its session, such as the release of a lock, belongs to its thread."""
+    """Whether the functions include a write that any client may make.
+
+    A call that depends on its session, such as the release of a lock, belongs to its thread.
+    """
     return any(known.changes and not known.session for known in map(function, functions))
 
 
@@ -92,6 +95,7 @@ class SteadyClients:
     async def writing_after(
         self, node: str, writes: int, *, overwrites: bool = False
     ) -> AsyncIterator[None]:
+        """Connects ``writes`` clients before the block. Each makes one write after the block."""
         cue = asyncio.Event()
 
         async def write_on_cue(connected: asyncio.Future[None], send: Send) -> None:
@@ -113,10 +117,12 @@ class SteadyClients:
         return [read for _, read in self._written[-1:]]
 
     def read(self, node: str, since_ns: int | None = None) -> asyncio.Future[None]:
+        """Reads the last written key. With ``since_ns``, samples the keys after and before then."""
         reads = self._last_read()
         if since_ns is not None:
             first = bisect_left(self._written, since_ns, key=itemgetter(0))
-            older = self._written[:first][:: -(first // OLD_READS + 1)]
+            stride = first // OLD_READS + 1
+            older = self._written[:first][::-stride]
             recent = (read for _, read in reversed(self._written[first:]))
             reads = [*_some(recent), *(read for _, read in older)]
         return self._start(node, partial(self._read, reads))
@@ -126,7 +132,12 @@ class SteadyClients:
         return self._start(node, partial(self._read, [*dict.fromkeys(latest)][:BRIEF_READS]))
 
     def read_interrupted(self, node: str, since_ns: int) -> None:
-        journal, entry = self.worker.journal, self.entry(node)
+        """Waits for a node's open calls, and then reads the keys that it may have changed.
+
+        Only the changes count that began before now, and had not ended at ``since_ns``.
+        """
+        journal = self.worker.journal
+        entry = self.entry(node)
         until_ns = journal.now()
         waiting = {index for index, call in journal.open.items() if call.node == entry}
 
@@ -148,18 +159,25 @@ class SteadyClients:
         start_unless_ending(self.tasks, read_later())
 
     def _start(self, node: str, work: Callable[[Send], Awaitable[None]]) -> asyncio.Future[None]:
+        """Runs ``work`` in a new task, with an idle client of the node or a new one.
+
+        A new client stays connected while the node has fewer than :data:`STEADY_CLIENTS`. The work
+        is left out if :data:`MOST_CLIENTS` are busy.
+        """
         node = self.entry(node)
 
         async def with_client() -> None:
             if self._busy[node] >= MOST_CLIENTS or not self.worker.is_running:
                 return
             self._busy[node] += 1
-            idle, guest = self._idle[node], self.worker.guest(node)
+            idle = self._idle[node]
+            guest = self.worker.guest(node)
             if not idle and self._steady[node] < STEADY_CLIENTS:
                 self._steady[node] += 1
                 idle.append(await self.stack.enter_async_context(guest))
             if idle:
-                await work(send := idle.pop())
+                send = idle.pop()
+                await work(send)
                 idle.append(send)
             else:
                 async with guest as send:
@@ -175,7 +193,11 @@ class SteadyClients:
                 return
 
     async def _write(self, overwrites: bool, send: Send) -> None:
-        """Unless it ``overwrites``, it gets a key at which no later write can hide its loss."""
+        """Makes one write. If it is acknowledged, remembers the read that shows it.
+
+        Unless the write ``overwrites``, it gets a key at which no later write can hide its loss. A
+        key whose write was refused is kept for the next write.
+        """
         workload = self.worker.workload
         take_key = WorkloadTraits.of(workload).last_writes
         calls = self._drawn()
@@ -195,7 +217,9 @@ class SteadyClients:
     def _drawn(self) -> Iterator[Call]:
         """The writes among the workload's next calls. The others count as failed."""
         workload = self.worker.workload
-        for _ in range(DRAWS if has_free_writes(workload.functions) else 0):
+        if not has_free_writes(workload.functions):
+            return
+        for _ in range(DRAWS):
             if (call := workload.next(self.worker.thread)) is None:
                 return
             if call.function.changes and not (only_reads(call) or call.function.session):

@@ -28,8 +28,10 @@ async def catch_up(
         while (calls := reads.missing()) and now() < progress_at + patience_s:
             advanced = False
             for call in (call for where, call in calls if where == node):
-                if reads.answered(node, call, await ask(node, call)):
-                    advanced, progress_at = True, now()
+                done = await ask(node, call)
+                if reads.answered(node, call, done):
+                    advanced = True
+                    progress_at = now()
             if not advanced:
                 await asyncio.sleep(min(SHORTEST_PAUSE_S + now() - progress_at, LONGEST_PAUSE_S))
 

@@ -32,9 +32,12 @@ class EventualRules:
         ask: Callable[[str, Call], Awaitable[Completion]],
         limit_s: float,
     ) -> None:
-        self._ask, self._limit_s = ask, limit_s
+        self._ask = ask
+        self._limit_s = limit_s
         self._node = dict(zip(rules, cycle(nodes)))
+        """The node at which each rule is evaluated next."""
         self._next = dict(zip(nodes, [*nodes[1:], nodes[0]], strict=True))
+        """The successor of each node, in a ring."""
         self._now = asyncio.get_running_loop().time
         self._began = self._now()
 
@@ -48,7 +51,12 @@ class EventualRules:
         return await self._settle()
 
     async def _settle(self) -> bool:
-        left, until = dict.fromkeys(self._node), self._began + self._limit_s
+        """Evaluates the rules until all hold, or the time is over. Returns whether all hold.
+
+        The remaining rules then get a last evaluation, which moves on while a node does not answer.
+        """
+        left = dict.fromkeys(self._node)
+        until = self._began + self._limit_s
         while left and (began := self._now()) < until:
             await self._round(left, None)
             pause_s = min(SHORTEST_PAUSE_S + began - self._began, LONGEST_PAUSE_S)
@@ -56,19 +64,24 @@ class EventualRules:
             pause_s = min(max(pause_s, self._now() - began), QUIET * self._limit_s)
             await asyncio.sleep(min(pause_s, until - self._now()) if left else 0)
         for _ in self._next:
-            nodes = dict(self._node)
+            asked_at = dict(self._node)
             await self._round(left, LAST)
-            if nodes == self._node:
+            if asked_at == self._node:
                 break
         return not left
 
     async def _round(self, left: dict[Call, None], value: str | None) -> None:
-        """Removes the rules that hold. Those without an answer move to the next node."""
+        """Evaluates each rule in ``left`` once, and removes the rules that hold.
+
+        A rule without an answer moves to the next node. A node that has wasted too much time is not
+        asked again in this round.
+        """
 
         async def at(node: str, rules: list[Call]) -> None:
             wasted_s = 0.0
             for rule in rules:
-                began, is_silent = self._now(), wasted_s > QUIET * self._limit_s
+                began = self._now()
+                is_silent = wasted_s > QUIET * self._limit_s
                 done = None if is_silent else await self._ask(node, replace(rule, value=value))
                 if done is None or done.outcome is not Outcome.OK:
                     wasted_s += self._now() - began

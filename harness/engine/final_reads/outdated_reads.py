@@ -14,13 +14,13 @@ from harness.core.values import Value
 
 def outdated_reads(operations: Sequence[Operation]) -> list[Call]:
     """The final reads to repeat, because all answers for a key lack an acknowledged write."""
-    done = [it for it in operations if it.outcome is Outcome.OK]
+    done = [operation for operation in operations if operation.outcome is Outcome.OK]
     transactions = [operation for operation in done if operation.call.f == TXN]
     return [*_of_registers(done), *_of_additions(done), *_of_transactions(transactions)]
 
 
 def _of_additions(done: Sequence[Operation]) -> list[Call]:
-    """The reads of sets and counters. Only the last answer of each node counts."""
+    """The final reads of sets and counters for which some node's last answer lacks an addition."""
     added: defaultdict[Value, list[Any]] = defaultdict(list)
     last: dict[tuple[Call, str | None], Value] = {}
     for operation in done:
@@ -39,34 +39,46 @@ def _of_additions(done: Sequence[Operation]) -> list[Call]:
 
 
 def _of_registers(done: Sequence[Operation]) -> list[Call]:
-    writes = [it for it in done if it.call.f in ("write", "cas")]
-    last = {it.call.key: it.start for it in sorted(writes, key=lambda it: it.start)}
-    replaced: set[tuple[Value, Value]] = {(key, None) for key in last}
-    for it in writes:
-        key, value = it.call.key, it.call.value
-        if (it.end or 0) < last[key]:
-            replaced.add(
-                (key, value[1] if it.call.f == "cas" and isinstance(value, tuple) else value)
+    """The final reads of registers that have only returned values that were replaced.
+
+    A value was certainly replaced if its write ended before the last write of the key began.
+    """
+    writes = [write for write in done if write.call.f in ("write", "cas")]
+    by_start = sorted(writes, key=lambda write: write.start)
+    last_start = {write.call.key: write.start for write in by_start}
+    replaced: set[tuple[Value, Value]] = {(key, None) for key in last_start}
+    deleted_last: set[tuple[Value, Value]] = set()
+    for write in writes:
+        key, value = write.call.key, write.call.value
+        if (write.end or 0) < last_start[key]:
+            written: Value = (
+                value[1] if write.call.f == "cas" and isinstance(value, tuple) else value
             )
-    deletes = (write for write in writes if write.call.value is None)
-    replaced -= {(one.call.key, None) for one in deletes if (one.end or 0) >= last[one.call.key]}
-    reads = [it for it in done if it.final and it.call.f == "read"]
-    current = {it.call for it in reads if (it.call.key, it.result) not in replaced}
-    return [*dict.fromkeys(it.call for it in reads if it.call not in current)]
+            replaced.add((key, written))
+        elif value is None:
+            deleted_last.add((key, None))
+    replaced -= deleted_last
+    reads = [read for read in done if read.final and read.call.f == "read"]
+    current = {read.call for read in reads if (read.call.key, read.result) not in replaced}
+    return [*dict.fromkeys(read.call for read in reads if read.call not in current)]
 
 
 def _of_transactions(done: Sequence[Operation]) -> list[Call]:
+    """The final transactions that read a key for which no final answer is current.
+
+    An answer is current if it has all appended elements, and is no replaced value.
+    """
     appended: defaultdict[Value, set[Value]] = defaultdict(set)
-    for it in done:
-        for f, key, element in as_steps(it.call.value):
+    for transaction in done:
+        for f, key, element in as_steps(transaction.call.value):
             if f == APPEND:
                 appended[key].add(element)
     replaced = {*_replaced(done)}
     reads = [
-        (it.call, key, answer)
-        for it in done
-        if it.final and not changed_keys(it.call)
-        for f, key, answer in as_steps(it.result)
+        (transaction.call, key, answer)
+        for transaction in done
+        if transaction.final and not changed_keys(transaction.call)
+        for f, key, answer in as_steps(transaction.result)
         if f == READ
     ]
     current = {
@@ -79,12 +91,16 @@ def _of_transactions(done: Sequence[Operation]) -> list[Call]:
 
 
 def _replaced(done: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
-    """The registers, each with a value that a committed transaction has certainly replaced."""
-    steps = [as_steps(it.result) for it in done]
-    inserted = {key: value for one in steps for f, key, value in one if f == INSERT}
-    for one in steps:
+    """Yields each key of a register with the values that a commit has certainly replaced.
+
+    These are the initial None, the transaction's own earlier value, and after a write the inserted
+    value.
+    """
+    transactions = [as_steps(operation.result) for operation in done]
+    inserted = {key: value for steps in transactions for f, key, value in steps if f == INSERT}
+    for steps in transactions:
         seen: dict[Value, Value] = {}
-        for f, key, value in one:
+        for f, key, value in steps:
             if f in (WRITE, INSERT):
                 yield from ((key, None), (key, seen.get(key)))
             if f == WRITE:

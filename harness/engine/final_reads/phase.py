@@ -26,7 +26,8 @@ AGREE_S = 2.0
 async def read_all(run: PreparedRun, fresh: FreshClients, *, is_stuck: bool) -> None:
     """Makes the final reads. ``is_stuck`` means that the cluster has not recovered in time."""
     plan, target = run.plan, run.target
-    cluster, journal, since_ns = fresh.cluster, fresh.journal, fresh.journal.now()
+    cluster, journal = fresh.cluster, fresh.journal
+    since_ns = journal.now()
     journal.phase("final reads")
     if plan.spec.promise == EVENTUAL:
         await asyncio.sleep(SETTLED_NS / SECOND)
@@ -38,13 +39,14 @@ async def read_all(run: PreparedRun, fresh: FreshClients, *, is_stuck: bool) -> 
     may_hurry = plan.spec.filling_s and not is_thorough
     # A driver may need seconds for each call to a server that does not start.
     gone = await exited_nodes(cluster) if is_stuck else ()
+    running = [node for node in plan.called_nodes if node not in gone]
     gave_up = await FinalReads(
-        cluster,
-        target,
-        run.workload,
-        journal,
-        [node for node in plan.called_nodes if node not in gone] or plan.called_nodes,
-        plan.spec.operation_timeout_s,
+        cluster=cluster,
+        target=target,
+        workload=run.workload,
+        journal=journal,
+        nodes=running or plan.called_nodes,
+        timeout_s=plan.spec.operation_timeout_s,
         exact=run.has_exact_script,
         everywhere=True,
         hurry_ns=journal.now() + THOROUGH_S * SECOND if may_hurry else FOREVER,

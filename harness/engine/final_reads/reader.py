@@ -155,33 +155,48 @@ class FinalReads:
         return await EventualRules(rules, self.nodes, self._continue, limit_s).hold(self.quiet_s)
 
     async def _run(self, steps: Iterable[Step]) -> bool:
+        """Makes the calls, and repeats those that got no answer or old data.
+
+        Returns whether the wait for late data has used up ``lag_s``.
+        """
         if self.exact:
             for call, nodes in steps:
                 for node in nodes:
                     await self._ask(node, call)
             return False
-        left = await self._make(steps)
-        until_ns = self.journal.now() + self.insist_s * SECOND
-        if left and not self.is_stuck:
-            await self._doubt_clients(left[0][0])  # Few keys make too few calls to cause this.
-            with suppress(NodeFailure):
-                await self.target.await_ready(self.cluster, READY_S)
-                self.silent.clear()
-                left = await self._make(left)
-            if self.insist_s:
-                await self._insist(left, until_ns)
+        unanswered = await self._make(steps)
+        await self._retry(unanswered)
         if self.drains:
             await self._drain()
         if self.journal.now() >= self.hurry_ns and len(self.nodes) > 1:
             outdated = outdated_reads(self.journal.operations)
             await self._make((call, self._serving()) for call in outdated)
+        return await self._await_late_data()
+
+    async def _retry(self, left: Sequence[Step]) -> None:
+        """Repeats the calls that no node has answered, once the cluster is ready again."""
+        until_ns = self.journal.now() + self.insist_s * SECOND
+        if not left or self.is_stuck:
+            return
+        first_call, _ = left[0]
+        await self._doubt_clients(first_call)  # Few keys make too few calls to cause this.
+        with suppress(NodeFailure):
+            await self.target.await_ready(self.cluster, READY_S)
+            self.silent.clear()
+            left = await self._make(left)
+        if self.insist_s:
+            await self._insist(left, until_ns)
+
+    async def _await_late_data(self) -> bool:
+        """Repeats the reads of old data with growing pauses. Returns whether ``lag_s`` is over."""
         settles = self.settles and len(self.nodes) > 1 and not self.lag_s
         if settles and (old := self._to_repeat(must_agree=True)):
             await self._repeat(old, SETTLE_S)
         waited_s = 0.0
-        while waited_s < self.lag_s and (
-            old := self._to_repeat(must_agree=waited_s < self.agree_s)
-        ):
+        while waited_s < self.lag_s:
+            old = self._to_repeat(must_agree=waited_s < self.agree_s)
+            if not old:
+                break
             pause_s = min(max(waited_s, FIRST_PAUSE_S), self.lag_s - waited_s)
             waited_s += pause_s
             await self._repeat(old, pause_s)
@@ -204,15 +219,17 @@ class FinalReads:
         missing = unread(final_reads(self.journal.operations)).keys()
         left = [step for step in left if not missing.isdisjoint(keys_of(step[0]))]
         for place, (call, _) in enumerate(left):
-            rounds, pause_s, is_last = 0, FIRST_PAUSE_S, False
+            rounds = 0
+            pause_s = FIRST_PAUSE_S
+            was_last_try = False
             while not await self._is_answered_anywhere(call):
                 rounds += 1
-                if is_last:
+                if was_last_try:
                     self.is_stuck = True
                     await self._make(step for step in left[place:] if step[0] != call)
                     return
                 left_s = (until_ns - self.journal.now()) / SECOND
-                is_last = rounds >= LEAST_CALLS - 1 and left_s <= pause_s
+                was_last_try = rounds >= LEAST_CALLS - 1 and left_s <= pause_s
                 await asyncio.sleep(max(0, min(pause_s, left_s)))
                 pause_s = min(2 * pause_s, READY_S)
 
@@ -229,16 +246,18 @@ class FinalReads:
         await self._make((call, self._serving()) for call in reads)
 
     def _to_repeat(self, *, must_agree: bool) -> Sequence[Call]:
+        """The reads of old data. With ``must_agree``, also the reads on which the nodes differ."""
         operations = self.journal.operations
-        waits = self.everywhere and must_agree
-        differing = (it.read.call for it, _ in (final_differences(operations) if waits else ()))
+        differing: list[Call] = []
+        if self.everywhere and must_agree:
+            differing = [copy.read.call for copy, _ in final_differences(operations)]
         return [*dict.fromkeys((*outdated_reads(operations), *differing))]
 
     def _patience_ns(self) -> int:
         return SHORT_PATIENCE_NS if self.is_stuck else PATIENCE_NS
 
     def _serving(self) -> Sequence[str]:
-        return [it for it in self.nodes if it not in self.silent] or self.nodes
+        return [node for node in self.nodes if node not in self.silent] or self.nodes
 
     def _steps(self) -> Iterator[Step]:
         """The calls of the workload. Reads of the same key at several nodes are one step."""
@@ -267,15 +286,13 @@ class FinalReads:
         a value must not be repeated, because it may still take effect.
         """
         patient = self.journal.now() < self.until_ns
-        usual = [it for it in wanted if it not in self.silent]
-        if not usual and self.last is not None and self.last not in self.silent:
-            usual = [self.last]
-        asked = [*wanted] if patient and (len(wanted) > 1 or not usual) else usual
+        asked = self._first_asked(wanted, is_patient=patient)
         if not asked:
             index = self.journal.invoke(next(self._processes), wanted[0], call)
             self.journal.complete(index, Completion(Outcome.FAIL, error=NOT_SENT))
         function = call.function
-        if self.at_once and not function.changes and len({*asked}) == len(asked) > 1:
+        are_different_nodes = len({*asked}) == len(asked) > 1
+        if self.at_once and not function.changes and are_different_nodes:
             answers = await together(*(self._ask(node, call) for node in asked))
         else:
             answers = [await self._ask(node, call) for node in asked]
@@ -286,9 +303,21 @@ class FinalReads:
             answers.append(await self._ask(asked[-1], call))
         return any(answers)
 
+    def _first_asked(self, wanted: Sequence[str], *, is_patient: bool) -> list[str]:
+        """The ``wanted`` nodes that are not silent, or else the node that answered last.
+
+        While patience lasts, silent nodes are asked too, if several are wanted or no other is left.
+        """
+        answering = [node for node in wanted if node not in self.silent]
+        if not answering and self.last is not None and self.last not in self.silent:
+            answering = [self.last]
+        if is_patient and (len(wanted) > 1 or not answering):
+            return [*wanted]
+        return answering
+
     async def _other(self, asked: Sequence[str]) -> str:
         """The best node that was not asked yet: the one that answered last, or the leader."""
-        others = [it for it in self.nodes if it not in asked]
+        others = [node for node in self.nodes if node not in asked]
         if self.last in others:
             return self.last
         leader = await FaultContext(self.cluster, self.target, "").leading()
@@ -307,6 +336,7 @@ class FinalReads:
         return self._clients[node]
 
     async def _call(self, process: int, node: str, call: Call) -> Completion:
+        """Makes and records a call. If no node answers for a while, lets fresh clients try."""
         client = self._client(process, node)
         client = WithCalls(client, self._calls) if call.function.eventual else client
         done = await perform(self.journal, client, process, node, call, self.timeout_s)
@@ -332,9 +362,9 @@ class FinalReads:
         repeated = fresh.repetition(call)
         # Of several client processes, only the one with these clients may be stuck.
         usual = partial(at_any, self.nodes, partial(self._is_answered_again, call))
-        if await fresh.take_over(
-            repeated or fresh.readiness(QUESTION_S), None, usual if repeated else None
-        ):
+        question = repeated or fresh.readiness(QUESTION_S)
+        has_taken_over = await fresh.take_over(question, None, usual if repeated else None)
+        if has_taken_over:
             self._has_doubted = False
             self._unanswered.clear()
             self.silent.clear()

@@ -77,7 +77,10 @@ class Exits:
         self._read_bytes[node] = log_size(self.injector.cluster.home(node) / "log.txt")
 
     def add_in_tear_down(self, node: str) -> None:
-        """Such an exit is not judged. But on a full disk, the server's trace may lack its end."""
+        """Records an exit during the tear-down, but only if space or memory has run out.
+
+        Other exits are not judged then. But on a full disk, the server's trace may lack its end.
+        """
         if self._shortage(node):
             self.add_next(node)
 
@@ -114,7 +117,7 @@ class Exits:
             stays_up=isinstance(target, StaysUp) and target.stays_up,
             may_be_job=exit_code == 0 and node in possible_jobs(cluster),
             was_disturbed=self.injector.is_delayed
-            or any(self._is_recent(one, AFTERMATH_NS) for one in self.injector.started),
+            or any(self._is_recent(fault, AFTERMATH_NS) for fault in self.injector.started),
             may_be_cut_off=self.injector.is_delayed or self._may_be_cut_off(node),
             # A supervisor also ends servers for its own reasons, such as a failed probe.
             is_doubtful=(restarted and not exited.has_failed)
@@ -157,9 +160,11 @@ class Exits:
 
     def require_no_shortage(self) -> None:
         """Raises EnvironmentFailure if a server has ended for lack of memory or space."""
-        for one in (one for one in self.found if one.setting.shortage):
-            node = one.ended.node
-            if one.setting.shortage == "space":
+        for found in self.found:
+            if not found.setting.shortage:
+                continue
+            node = found.ended.node
+            if found.setting.shortage == "space":
                 raise DiskFull(str(self.injector.cluster.home(node)), os.strerror(errno.ENOSPC))
             raise EnvironmentFailure(
                 f"Memory ran out, and the kernel killed {node}. Free some memory on this machine, "
@@ -173,16 +178,19 @@ class Exits:
 
     def _may_be_cut_off(self, node: str) -> bool:
         """Whether recent faults have done more than end this server or a minority."""
-        injector, down = self.injector, set[str]()
+        injector = self.injector
+        down = set[str]()
         for fault in ordinary_faults([*injector.records.values()]):
             if not (self._is_recent(fault.id, LATE_EXIT_NS) or self._still_fails(node, fault.id)):
                 continue
             effects = {span.kind for span in fault.spans()}
-            if Effect.DOWN not in effects or effects - _OF_A_CRASH:
+            is_only_crash = Effect.DOWN in effects and effects <= _OF_A_CRASH
+            if not is_only_crash:
                 return True
             down.update(fault.nodes_with(Effect.DOWN))
         is_beginning = bool(injector.started.keys() - injector.records.keys())
-        return is_beginning or 2 * len(down - {node}) >= len(injector.cluster.nodes)
+        lacks_majority = 2 * len(down - {node}) >= len(injector.cluster.nodes)
+        return is_beginning or lacks_majority
 
     def _misses_peer(self, node: str) -> bool:
         """Whether a fault keeps another server from this one, or that server is not back yet."""
@@ -201,15 +209,15 @@ class Exits:
     def _hit_by(self, node: str) -> tuple[str, ...]:
         """The faults that have given this server a reason to exit."""
         late_ns = 0 if self.exact else LATE_EXIT_NS
-        return tuple(
-            fault
-            for kind in (MAY_EXIT_LATER, MAY_EXIT)
-            for fault, nodes in self.injector.claims.of(kind).by_fault.items()
-            if node in nodes
-            if kind == MAY_EXIT_LATER
-            or self._is_recent(fault, late_ns)
-            or self._still_fails(node, fault)
-        )
+        faults = []
+        for kind in (MAY_EXIT_LATER, MAY_EXIT):
+            for fault, nodes in self.injector.claims.of(kind).by_fault.items():
+                if node not in nodes:
+                    continue
+                is_lasting = kind == MAY_EXIT_LATER
+                if is_lasting or self._is_recent(fault, late_ns) or self._still_fails(node, fault):
+                    faults.append(fault)
+        return tuple(faults)
 
     def _disturbed_by(self, node: str) -> str:
         """The latest fault that has disturbed another service, or the node's connections to one.
@@ -222,16 +230,16 @@ class Exits:
         if not services:
             return ""
         within_ns = max(AFTERMATH_NS, round(aiming.spec.recovery_timeout_s * SECOND))
-        if aiming.voters((node,)) and not any(
-            one.follows for one in self.found if one.ended.node == node
-        ):
+        has_followed_before = any(found.follows for found in self.found if found.ended.node == node)
+        if aiming.voters((node,)) and not has_followed_before:
             within_ns = LATE_EXIT_NS
         for fault, reach in reversed(aiming.reach.items()):
-            record, hit = injector.records.get(fault), reach
+            record = injector.records.get(fault)
+            hit = reach
             if record and not NemesisTraits.of(injector.nemeses[record.kind]).sees_all_services:
                 hit = record.nodes_with() or reach
-            is_other = any(services.get(other) != services.get(node) for other in hit)
-            if is_other and self._is_recent(fault, within_ns):
+            hits_other_service = any(services.get(other) != services.get(node) for other in hit)
+            if hits_other_service and self._is_recent(fault, within_ns):
                 return fault
         return ""
 
@@ -256,6 +264,7 @@ class Exits:
         return records.get(fault) or records.get(fault.partition(".")[0])
 
     def _is_recent(self, fault: str, within_ns: int) -> bool:
+        """Whether a fault is still in force, or has ended at most ``within_ns`` ago."""
         # A fault that is beginning has no record yet.
         record = self._record_of(fault)
         if record is None or record.ended_ns is None or not record.undone:
@@ -263,7 +272,7 @@ class Exits:
         return self.injector.journal.now() <= record.ended_ns + within_ns
 
     def failing_since_ns(self, node: str) -> int:
-        """When a server first exited without a reason, and then served no more. Else FOREVER."""
+        """The time of a server's first unexpected exit since it last served, or else FOREVER."""
         times = (at_ns for at_ns, kind in self._of(node) if kind != EXPECTED)
         answers = (
             call for call in reversed(self.injector.journal.operations) if is_served_by(call, node)

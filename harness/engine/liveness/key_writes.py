@@ -55,18 +55,26 @@ class KeyWrites:
         return self.keys[name].written_ns >= 0
 
     async def _ask_once(self, names: Iterator[Value], since_ns: int, until_ns: float) -> None:
-        """Keeps its clients, and ends as soon as a refusal can prove a violation."""
-        fresh, now = self.prober.fresh, self.prober.injector.journal.now
-        nodes, clients = [*called_nodes(fresh.cluster)], dict[str, tuple[int, Client]]()
+        """Writes once to each of ``names``, and collects the keys that every node refuses.
+
+        It ends early at a refused key that has worked before, or at any refused key after
+        ``until_ns``. Several of these tasks share the iterator, and each keeps its own clients.
+        """
+        fresh = self.prober.fresh
+        now = self.prober.injector.journal.now
+        nodes = [*called_nodes(fresh.cluster)]
+        clients: dict[str, tuple[int, Client]] = {}
 
         async def is_served(name: Value, node: str) -> bool:
             if node not in clients:
                 process = FIRST_PROCESS + next(self._numbers)
                 clients[node] = process, fresh.usual.make(fresh.cluster, node, process)
-            (process, client), write = clients[node], self.keys[name].new_write(0)
+            process, client = clients[node]
+            write = self.keys[name].new_write(0)
             done = await perform(Journal(), client, process, node, write, fresh.evidence.timeout_s)
             if done.outcome is Outcome.INFO:
-                await clients.pop(node)[1].close()
+                del clients[node]
+                await client.close()
             return done.outcome is Outcome.OK
 
         try:
@@ -79,17 +87,21 @@ class KeyWrites:
                     nodes.append(nodes.pop(0))  # The followers of many systems refuse all calls.
                 else:
                     self._refused.append(name)
-                if any(map(self._has_worked, self._refused)) or (
-                    self._refused and now() > until_ns
-                ):
+                if any(map(self._has_worked, self._refused)):
+                    return
+                if self._refused and now() > until_ns:
                     return
         finally:
             for _, client in clients.values():
                 await client.close()
 
     async def _insist(self, name: Value, until_ns: float) -> dict[str, str]:
-        """The error of each node, if the key takes no write in time, even from fresh clients."""
-        fresh, errors = self.prober.fresh, dict[str, str]()
+        """Repeats writes to a key until ``until_ns``, and then lets fresh clients try.
+
+        Returns the last error of each node. The result is empty if a write has succeeded.
+        """
+        fresh = self.prober.fresh
+        errors: dict[str, str] = {}
 
         async def is_served(clients: Clients) -> bool:
             for node in called_nodes(fresh.cluster):

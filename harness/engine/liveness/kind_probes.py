@@ -52,7 +52,11 @@ class _Owed:
 
     @classmethod
     def after(cls, kind: Kind, prober: Prober) -> _Owed:
-        """The nodes whose last call has worked count as serving, if any has since the faults."""
+        """Returns what a kind still owes, given the last call of each node during the load.
+
+        A node serves if its last call began after the faults and has worked. If there is such a
+        node, and no last call has failed, all called nodes serve.
+        """
         faults = prober.injector.records.values()
         healed_ns = max((fault.ended_ns or 0 for fault in faults), default=0)
         last = {called_node(call): call for call in kind.calls}
@@ -123,7 +127,11 @@ class KindProbes:
     _rounds: Iterator[int] = field(default_factory=count)
 
     async def are_served(self) -> bool:
-        """Whether each kind works within the time for a recovery."""
+        """Whether each kind works within the time for a recovery.
+
+        A kind gets further rounds while its failures are suspicious. After the limit, it gets
+        overtime until they are proven. Fresh clients then try before the failure is recorded.
+        """
         prober, now = self.prober, self.prober.injector.journal.now
         since_ns, until_ns = now(), prober.until_ns()
         owed = [_Owed.after(kind, prober) for kind in self.kinds if kind.has_worked]
@@ -155,13 +163,17 @@ class KindProbes:
         return again.is_served
 
     async def _round(self, owed: Sequence[_Owed], clients: Clients) -> None:
+        """Runs the workload for one round, or until all ``owed`` kinds are served."""
+
         def add(event: RunEvent) -> None:
             if isinstance(event, OperationEnded):
-                for one in owed:
-                    one.add(event.operation)
+                for debt in owed:
+                    debt.add(event.operation)
 
         spec, nodes = self.prober.plan.spec, self.prober.plan.called_nodes
-        turn, journal, workload = next(self._rounds), Journal(add), self._workload(owed)
+        turn = next(self._rounds)
+        journal = Journal(add)
+        workload = self._workload(owed)
         pace = Pace(spec.rate or USUAL_RATE, spec.concurrency)
         workers = [
             Worker(
@@ -181,13 +193,14 @@ class KindProbes:
         ]
 
         def are_served() -> bool:
-            return all(one.is_served for one in owed)
+            return all(debt.is_served for debt in owed)
 
         # Each thread makes a call, even at a low rate.
         round_s = max(ROUND_S, spec.concurrency / pace.rate)
         await together(*(worker.run(round_s, stopped=are_served) for worker in workers))
 
     def _workload(self, owed: Sequence[_Owed]) -> Workload:
+        """The run's workload. For a script, one that repeats the failed calls of these kinds."""
         if not isinstance(self.prober.workload, Scripted):
             return self.prober.workload
         names = {one.kind.name for one in owed}

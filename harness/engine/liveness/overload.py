@@ -44,11 +44,9 @@ class MachineWatch:
                 self._kills.append(_memory_kills())
             await asyncio.sleep(TICK_NS / SECOND)
             now, blocked = journal.now(), blocked_ns()
-            if (
-                now - since > TICK_NS + LATE_NS
-                or blocked - blocked_before > BLOCKED_SHARE * (now - since)
-                or crowding() > 1
-            ):
+            is_late = now - since > TICK_NS + LATE_NS
+            is_blocked = blocked - blocked_before > BLOCKED_SHARE * (now - since)
+            if is_late or is_blocked or crowding() > 1:
                 self._periods.append(Overload(since, now))
                 journal.publish(self._periods[-1])
             since, blocked_before = now, blocked
@@ -71,8 +69,11 @@ def _memory_kills() -> int:
 
 def blocked_ns() -> int:
     """How long tasks have waited for the disk or for memory. 0 if the kernel does not count it."""
-    totals = (_word(f"/proc/pressure/{it}", 4).removeprefix("total=") for it in ("io", "memory"))
-    return 1000 * sum(map(int, totals))
+    total_us = 0
+    for resource in ("io", "memory"):
+        # The file begins with "some avg10=… avg60=… avg300=… total=…".
+        total_us += int(_word(f"/proc/pressure/{resource}", 4).removeprefix("total="))
+    return 1000 * total_us
 
 
 def crowding() -> float:
@@ -85,6 +86,7 @@ def _runnable_tasks() -> int:
 
 
 def _word(path: str, place: int) -> str:
+    """The word of a file at the index ``place``, or "0" if it cannot be read."""
     try:
         with FileIO(path) as file:  # A run asks often, and pathlib is slow.
             return file.readall().decode().split()[place]

@@ -64,23 +64,32 @@ class Prober:
         obstacle: str = "",
     ) -> None:
         """Publishes calls that have kept failing."""
-        journal, obstacle = (
-            self.injector.journal,
-            await disturbance(self.injector.cluster) or obstacle,
-        )
+        journal = self.injector.journal
+        obstacle = await disturbance(self.injector.cluster) or obstacle
         journal.publish(Probe(kind, since_ns, journal.now(), errors, key, is_request, obstacle))
 
     async def are_served(self, service: Service) -> bool:
-        """Waits until as many nodes serve as before."""
-        journal, faults = self.injector.journal, self.injector.records.values()
-        nodes, equals = called_nodes(self.injector.cluster), service.equals(faults)
-        healed_ns = max((it.ended_ns or 0 for it in faults), default=0)
-        healed_ns = max(healed_ns, service.calls[-1].start - SECOND)
-        last = {node: service.served(service.at(node)[-1:]) for node in nodes}
-        errors = {it: "" for it in nodes if not last[it] or last[it][0].start < healed_ns}
-        since_ns, limit_s = self.recovery.since_ns, self.plan.spec.recovery_timeout_s
+        """Repeats calls until as many nodes serve as before. Returns False if the time runs out.
+
+        A node is not asked if it served its last call, and that call began after the faults and
+        near the end of the load. Fresh clients try before the failure is recorded.
+        """
+        journal = self.injector.journal
+        faults = self.injector.records.values()
+        nodes = called_nodes(self.injector.cluster)
+        equals = service.equals(faults)
+        healed_ns = max((fault.ended_ns or 0 for fault in faults), default=0)
+        recent_ns = max(healed_ns, service.calls[-1].start - SECOND)
+        errors: dict[str, str] = {}  # It has the nodes that have not served yet.
+        for node in nodes:
+            last_served = service.served(service.at(node)[-1:])
+            if not last_served or last_served[0].start < recent_ns:
+                errors[node] = ""
+        since_ns = self.recovery.since_ns
+        limit_s = self.plan.spec.recovery_timeout_s
         until_ns = since_ns + time_left_s(self.plan, self.recovery.waited_s) * SECOND
-        calls, rounds = self.calls(service), 0
+        calls = self.calls(service)
+        rounds = 0
         while len(nodes) - len(errors) < max(1, len(equals)):
             is_over = rounds >= LEAST_CALLS and journal.now() > until_ns
             if is_over or (rounds and self.fresh.is_due(since_ns, limit_s)):
@@ -89,13 +98,13 @@ class Prober:
                     rounds = 0
                     is_over = False
             if is_over:
-                stuck = {it: errors[it] for it in equals if it in errors} or errors
+                stuck = {node: errors[node] for node in equals if node in errors} or errors
                 await self.record(service.kind, since_ns, stuck)
                 return False
             asked = dict(zip(errors, calls, strict=False))
             if not asked:
                 break
-            answers = await asyncio.gather(*(self.ask(*it) for it in asked.items()))
+            answers = await asyncio.gather(*(self.ask(node, call) for node, call in asked.items()))
             for node, done in zip(asked, answers, strict=True):
                 if service.is_served(done.outcome, done.error):
                     del errors[node]
@@ -122,12 +131,17 @@ class Prober:
         return await at_any(asked, is_served)
 
     def calls(self, service: Service) -> Iterator[Call]:
-        """New calls, because a system may refuse a repeated one. A script has only failed ones."""
+        """Yields calls that test a service.
+
+        They are new calls of the workload, because a system may refuse a repeated one. A script has
+        no new calls, so its failed ones are repeated.
+        """
         if isinstance(self.workload, Scripted):
-            failed = (it.call for it in service.calls if it.outcome is not Outcome.OK)
+            failed = (done.call for done in service.calls if done.outcome is not Outcome.OK)
             yield from cycle(filter(service.is_telling, failed))
             return
-        skipped, tried = 0, set[Value]()
+        skipped = 0
+        tried = set[Value]()
         for thread in cycle(range(self.plan.spec.concurrency)):
             call = self.workload.next(thread)
             if call is None or skipped > DRAWS:

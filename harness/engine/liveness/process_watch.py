@@ -68,7 +68,9 @@ class ProcessWatch:
     """Reports exits to ``exits``. Faults must use the attribute ``cluster``."""
 
     def __init__(self, cluster: Cluster, exits: Exits, repairs: Repairs | None = None) -> None:
-        self._real, self._exits, self._repairs = cluster, exits, repairs
+        self._real = cluster
+        self._exits = exits
+        self._repairs = repairs
         self._lives = {node: _Life(0) for node in cluster.nodes}
         self._orders = dict.fromkeys(cluster.nodes, 0)
         """Node → how many starts and kills the harness has begun."""
@@ -85,13 +87,13 @@ class ProcessWatch:
     async def run(self) -> None:
         """Looks at the servers again and again, until it is cancelled."""
         processes = self._real.processes
-        told = processes if isinstance(processes, AwaitsExits) else None
+        awaits_exits = processes if isinstance(processes, AwaitsExits) else None
         while True:
             self._has_started.clear()
             await self.look()
             await asyncio.sleep(POLL_S)
-            if told and self._are_settled():
-                await self._await_change(told)
+            if awaits_exits and self._are_settled():
+                await self._await_change(awaits_exits)
 
     def _are_settled(self) -> bool:
         """Whether the last look has seen all processes. A start script makes further ones."""
@@ -125,6 +127,7 @@ class ProcessWatch:
             await self._state(node)
 
     async def _state(self, node: str) -> ProcessState:
+        """Returns a server's state. If the watch can restart servers, one task looks at a time."""
         if not (self._repairs or self._exits.injector.aiming.spec.services):
             return await self._read_state(node)
         async with self._restarts[node]:
@@ -147,7 +150,8 @@ class ProcessWatch:
             if await self._repairs.repair(node, exited):
                 await self._restart(node)
                 return True
-        ended = life.recorded if len(state.inner_exits) <= life.inner_exits else None
+        has_new_inner_exits = len(state.inner_exits) > life.inner_exits
+        ended = None if has_new_inner_exits else life.recorded
         ended = ended or self._exits.add(
             node, life.log_offset, exit_code=state.exit_code, started_ns=life.started_ns
         )
@@ -157,6 +161,11 @@ class ProcessWatch:
         return False
 
     async def _read_state(self, node: str) -> ProcessState:
+        """Returns a server's state, and records the exits since the last look.
+
+        An exit shows in one of three ways: the server is gone, it has ended within its start
+        script, or it has a new process id.
+        """
         life = self._lives.get(node)
         state = await self._real.processes.state(node)
         if life is None or self._lives.get(node) is not life:
@@ -167,7 +176,8 @@ class ProcessWatch:
             del self._lives[node]
             work = self._after_exit(node, life, state)
             # Without repairs, the exit is recorded before another task can cancel or see it.
-            if await (shielded(work) if self._repairs else work):
+            was_restarted = await (shielded(work) if self._repairs else work)
+            if was_restarted:
                 return replace(state, state="running", starts=state.starts + 1)
         elif len(state.inner_exits) > life.inner_exits:
             for code in state.inner_exits[life.inner_exits :]:
@@ -184,7 +194,10 @@ class ProcessWatch:
     def _record_if_failed(
         self, node: str, life: _Life, exit_code: int | None, *, in_set_up: bool
     ) -> None:
-        """Looks at the end of a server whose script still runs, and may have stopped it."""
+        """Records an exit within a start script, if the server has failed or memory has run out.
+
+        Other such exits do not count, because the script may have stopped its server.
+        """
         life.recorded = None
         exited = Exited.at(self._real, node, life.log_offset, exit_code)
         has_failed = exited.has_failed or (exit_code not in STOPPED and exited.has_crashed)
@@ -206,7 +219,9 @@ class ProcessWatch:
             await self._look_at(node)
         async with self._restarts[node]:  # A restart must not undo a kill.
             self._orders[node] += 1
-        number, offset, started_ns = self._orders[node], self._log_size(node), self._now()
+        own_order = self._orders[node]
+        log_offset = self._log_size(node)
+        started_ns = self._now()
         life = self._lives.pop(node, None)
         if self._repairs and name in ENDS:
             self._repairs.note_end(node)
@@ -220,9 +235,11 @@ class ProcessWatch:
         result = await act(node, *arguments, **named)
         self._has_started.set()
         # Another fault may have killed the server meanwhile.
-        if self._orders[node] == number:
+        if self._orders[node] == own_order:
             self._lives[node] = (
-                replace(life, pid=None) if life and name == "start" else _Life(offset, started_ns)
+                replace(life, pid=None)
+                if life and name == "start"
+                else _Life(log_offset, started_ns)
             )
         return result
 

@@ -29,11 +29,14 @@ DIAGNOSIS_S = 3.0
 async def recover(
     injector: Injector, exits: Exits, fresh: FreshClients, limit_s: float, longest_s: float
 ) -> Recovery:
-    """Waits for ``limit_s``, or for ``longest_s`` if all servers run.
+    """Waits until the cluster serves. Returns the wait, with its error if the cluster fails.
 
-    The servers that had a good reason to exit are restarted first.
+    The limit is ``limit_s``, or ``longest_s`` if all servers run. The servers that had a good
+    reason to exit are restarted first.
     """
-    cluster, journal, records = injector.cluster, injector.journal, injector.records.values()
+    cluster = injector.cluster
+    journal = injector.journal
+    records = injector.records.values()
     exited = exits.expected()
     supervised = cluster.processes if isinstance(cluster.processes, Supervised) else None
     if supervised:
@@ -55,7 +58,8 @@ async def recover(
         except NodeFailure:
             if has_refused or longest_s <= limit_s or await exited_nodes(cluster):
                 raise
-            more_s, limit_s = longest_s - limit_s, longest_s
+            more_s = longest_s - limit_s
+            limit_s = longest_s
             journal.note(
                 f"The cluster does not serve yet. Its servers run, so they get {more_s:.0f} s "
                 "more. To set a limit, pass --recovery-timeout."
@@ -69,7 +73,15 @@ async def recover(
                 raise refusal
     except NodeFailure as failure:
         error = str(failure).splitlines()[0]
-        failed = Recovery(began_ns, 0, limit_s, 0, error, failure.nodes, failure.unserved)
+        failed = Recovery(
+            since_ns=began_ns,
+            until_ns=0,
+            limit_s=limit_s,
+            waited_s=0,
+            error=error,
+            nodes=failure.nodes,
+            unserved=failure.unserved,
+        )
         if obstacle := await _obstacle(injector, limit_s):
             return replace(failed, until_ns=journal.now(), obstacle=obstacle)
         return replace(await _with_dead_servers(failed, exits), until_ns=journal.now())
@@ -102,8 +114,12 @@ async def _late_job(cluster: Cluster) -> str | None:
 async def _await_revival(
     injector: Injector, fresh: FreshClients, limit_s: float, not_back: Collection[str]
 ) -> None:
-    """Waits for a cluster. If it stays dead, the limit counts from the end of the last fault."""
-    ended_ns = max((it.healing_ns or 0 for it in injector.records.values()), default=0)
+    """Waits for a cluster whose dead servers were just started again.
+
+    The limit first counts from the end of the last fault. If the servers still run after this
+    shorter wait, they get the whole ``limit_s``.
+    """
+    ended_ns = max((record.healing_ns or 0 for record in injector.records.values()), default=0)
     left_s = round(limit_s - (injector.journal.now() - ended_ns) / SECOND)
     first_s = min(limit_s, max(left_s, DIAGNOSIS_S))
     try:
@@ -147,7 +163,7 @@ async def restart_or_give_up(injector: Injector, end_load: Callable[[], None]) -
     Ends the load if one keeps exiting. Further faults would test little, and hide the cause.
     """
     cluster = injector.cluster
-    is_calm = all(it.undone and not it.refused for it in injector.records.values())
+    is_calm = all(record.undone and not record.refused for record in injector.records.values())
     if isinstance(cluster.processes, Supervised) or not is_calm:
         return
     with suppress(EnvironmentFailure):  # The next fault reports a node that cannot be reached.
@@ -155,7 +171,8 @@ async def restart_or_give_up(injector: Injector, end_load: Callable[[], None]) -
             if not await _is_gone(cluster, node):
                 continue
             await _repair_disk(cluster, node)
-            if await _next_exit(cluster, node, RESTART_S, STARTS):
+            exited_again = await _next_exit(cluster, node, RESTART_S, STARTS)
+            if exited_again:
                 injector.journal.note(f"{node} exited after {STARTS} starts, so the load ends.")
                 end_load()
                 return
@@ -179,13 +196,18 @@ async def _is_gone(cluster: Cluster, node: str) -> bool:
 
 
 async def _with_dead_servers(failed: Recovery, exits: Exits) -> Recovery:
-    """Starts the servers that do not run, the one that failed first before the others."""
+    """Returns ``failed`` with the first server that is gone, and the first that cannot start.
+
+    To find them, it starts the exited servers, and the most likely culprit first.
+    """
     injector = exits.injector
     cluster, now = injector.cluster, injector.journal.now
     # A server that may refuse damaged data must not hide one that has no such reason.
     damaged = injector.claims.of(MAY_EXIT_LATER).of_others("")
     # A service may only fail because of one for which it waits.
-    waiting = {node for one in injector.aiming.spec.services if one.after for node in one.nodes}
+    waiting = {
+        node for service in injector.aiming.spec.services if service.after for node in service.nodes
+    }
     limit_s = min(failed.limit_s, injector.aiming.spec.recovery_timeout_s)
     start_s = watch_s(limit_s)
     suspects = sorted(cluster.nodes, key=exits.failing_since_ns)
@@ -193,7 +215,8 @@ async def _with_dead_servers(failed: Recovery, exits: Exits) -> Recovery:
         if not await _is_gone(cluster, node):
             continue
         failed = replace(failed, gone=failed.gone or Exited.at(cluster, node).recorded(node, now()))
-        if exited := await _next_exit(cluster, node, start_s):
+        exited = await _next_exit(cluster, node, start_s)
+        if exited:
             dead_ns = exits.failing_since_ns(node)
             return replace(failed, failed_start=exited.recorded(node, now()), dead_ns=dead_ns)
     return failed

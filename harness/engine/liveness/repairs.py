@@ -73,9 +73,14 @@ class Repairs:
         self._earlier += self._servers.pop(node, _Server()).repairs
 
     async def repair(self, node: str, exited: Exited) -> bool:
-        """Changes the files of a server that has exited, if it should then start again."""
-        injector, server = self._injector, self._servers[node]
-        now_ns, faults = injector.journal.now(), [*injector.records.values()]
+        """Changes the files of a server whose start has failed for an accepted reason.
+
+        Returns whether it did, so that the server should start again.
+        """
+        injector = self._injector
+        server = self._servers[node]
+        now_ns = injector.journal.now()
+        faults = [*injector.records.values()]
         if server.started_ns is None or now_ns > server.started_ns + self._start_s * SECOND:
             self.note_end(node)
             return False
@@ -83,7 +88,8 @@ class Repairs:
             return False  # It may refuse damaged files, and their fault repairs them.
         anomaly = failed_start(faults, node, exited, now_ns, now_ns)
         symptom = self._known.symptom_of(anomaly, faults)
-        is_repeated, server.symptom = symptom == server.symptom, symptom
+        is_repeated = symptom == server.symptom
+        server.symptom = symptom
         # A client may have been served by other nodes, so a second such exit counts in any case.
         if not symptom or (self._exits.has_served(node, server.started_ns) and not is_repeated):
             return False
@@ -102,6 +108,7 @@ class Repairs:
         return True
 
     async def _try(self, node: str, anomaly: Anomaly, *, is_new: bool) -> str:
+        """Makes the next repair, and describes it. Empty if there is none, or no try is left."""
         self._servers[node].tries += 1
         if self._servers[node].tries <= MOST_TRIES:
             with suppress(HarnessError):  # A container may have no data folder.
@@ -133,7 +140,7 @@ async def repairs_of(exits: Exits, known: KnownFailures | None, spec: RunSpec) -
 async def recovered_after_repairs(
     recover: Callable[[], Awaitable[Recovery]], repairs: Sequence[str]
 ) -> Recovery:
-    """The time for a recovery begins again if one of the ``repairs`` has taken a part of it."""
+    """Calls ``recover``, and calls it again if it fails while the list of ``repairs`` grows."""
     while True:
         before = len(repairs)
         result = await recover()

@@ -22,7 +22,9 @@ TRY_S = 5.0
 
 
 async def repeat_request(prober: Prober, request: Request, writes: Iterator[Call]) -> None:
-    """Asks for each node in turn. There are ``writes`` between, so that a compaction has work.
+    """Repeats a request for each node in turn, until it works. Records it if the time runs out.
+
+    Each try follows some of the ``writes``, so that a compaction has work.
 
     Raises:
         EnvironmentFailure: a request that has worked could not be undone.
@@ -32,7 +34,8 @@ async def repeat_request(prober: Prober, request: Request, writes: Iterator[Call
     errors: dict[str, str] = {}
     for turn in count():
         first = turn % len(nodes)
-        if len(errors) == len(nodes) and not first and injector.journal.now() >= until_ns:
+        has_ended_round = first == 0 and len(errors) == len(nodes)
+        if has_ended_round and injector.journal.now() >= until_ns:
             break
         for node, write in zip(prober.plan.called_nodes, writes, strict=False):
             await prober.ask(node, write)

@@ -42,7 +42,7 @@ class StallWatch:
     _equals: dict[str, list[str]] = field(default_factory=dict)
 
     async def run(self) -> None:
-        """Runs until it is cancelled."""
+        """Lets fresh clients ask about each outage that is due, until it is cancelled."""
         stalls = self.fresh.evidence.stalls
         try:
             while True:
@@ -70,6 +70,10 @@ class StallWatch:
         return has_fault and not self.fresh.evidence.look_stuck()
 
     def _is_due(self, scope: Scope) -> bool:
+        """Whether fresh clients should ask now, because a scope has not been served for long.
+
+        The time counts from its last success or from the end of the faults, whichever is later.
+        """
         spec = self.plan.spec
         served_ns = self.fresh.evidence.stalls.served_ns[scope]
         healed_ns = max((fault.ended_ns or FOREVER for fault in self.faults.values()), default=None)
@@ -84,7 +88,10 @@ class StallWatch:
         return scope.node is None or scope.node in self._equal_nodes(scope.kind)
 
     def _equal_nodes(self, kind: str) -> list[str]:
-        """Other nodes may have become followers, which serve no client."""
+        """The nodes that served a kind side by side at the start of the load.
+
+        Other nodes may have become followers, which serve no client.
+        """
         if kind not in self._equals:
             first = Service(kind, self.fresh.journal.operations[:FIRST_OPERATIONS])
             self._equals[kind] = first.equals(self.faults.values())
