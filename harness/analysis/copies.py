@@ -65,6 +65,9 @@ def copies_on_disks(
         visible = []
     unseen = HIDDEN if are_hidden else NOT_FOUND
     counted = {write.operation.index: write for write in visible}
+    doubtful = {
+        write.operation.index: write for write in found if write.operation.index not in counted
+    }
     return Copies(
         DISKS,
         nodes,
@@ -72,7 +75,7 @@ def copies_on_disks(
         uncounted=sum(store.outcome is Outcome.OK for store in stores) - len(counted),
         are_hidden=are_hidden,
         unseen=unseen if found and not counted else "",
-        doubtful={one.operation.index: one for one in found if one.operation.index not in counted},
+        doubtful=doubtful,
         unanswered={
             store.index: copies for store, copies in marked if store.outcome is Outcome.INFO
         },
@@ -87,26 +90,35 @@ def _has_survivor(
 ) -> bool:
     """Whether a value was read after a power loss of all nodes had removed each copy of it."""
     blackouts = [fault for fault in faults if fault.kept_stopped.issuperset(nodes)]
+    if not blackouts:
+        return False
     gone_ns: dict[tuple[Value, Value], int] = {}
-    for write in writes if blackouts else ():
+    for write in writes:
         if write.is_short and all(copy.removed_by == POWER_LOSS for copy in write.copies):
             at_ns = max(copy.removed_ns or 0 for copy in write.copies)
-            if any(one.asked_ns <= at_ns <= (one.healing_ns or 0) for one in blackouts):
+            if any(fault.asked_ns <= at_ns <= (fault.healing_ns or 0) for fault in blackouts):
                 gone_ns[write.operation.call.key, written(write.operation)] = at_ns
     if not gone_ns:
         return False
-    calls = Counter((one.call.key, written(one)) for one in operations if one.call.f in STORING)
+    store_counts = Counter(
+        (store.call.key, written(store)) for store in operations if store.call.f in STORING
+    )
     for read in operations:
         if read.outcome is Outcome.OK and read.call.function.reads:
-            for value in read.result if isinstance(read.result, tuple) else (read.result,):
+            values = read.result if isinstance(read.result, tuple) else (read.result,)
+            for value in values:
                 pair = read.call.key, value
-                if calls[pair] == 1 and read.start > gone_ns.get(pair, inf):
+                if store_counts[pair] == 1 and read.start > gone_ns.get(pair, inf):
                     return True
     return False
 
 
 def _without_hidden(writes: list[WriteCopies], nodes: Sequence[str]) -> list[WriteCopies]:
-    """Leaves out the writes whose count may be too low only because a file hides a copy."""
+    """Leaves out the writes whose count may be too low only because a file hides a copy.
+
+    If only a few writes lack a majority, split copies explain them. If no write has a majority, or
+    more than a few surely lack a durable one, all writes stay.
+    """
     complete = [write for write in writes if len(write.written) >= write.majority]
     few = max(1, SPLIT * len(writes))
     if len(writes) - len(complete) <= few:
@@ -119,7 +131,7 @@ def _without_hidden(writes: list[WriteCopies], nodes: Sequence[str]) -> list[Wri
 
     if not complete or sum(map(is_surely_short, writes)) > few:
         return writes
-    return [one for one in complete if not one.is_short or is_surely_short(one)]
+    return [write for write in complete if not write.is_short or is_surely_short(write)]
 
 
 def _late_nodes(writes: Sequence[WriteCopies]) -> Mapping[int, set[str]]:
@@ -141,7 +153,7 @@ def _late_nodes(writes: Sequence[WriteCopies]) -> Mapping[int, set[str]]:
 
 def _store_nodes(seen: SeenMarks, services: Sequence[Service]) -> tuple[str, ...]:
     """The nodes of the service that has most marks."""
-    groups = [tuple(node for node in one.nodes if node in seen.disks) for one in services]
+    groups = [tuple(node for node in service.nodes if node in seen.disks) for service in services]
     return max(
         filter(None, groups),
         key=lambda nodes: sum(len(seen.disks[node].sightings) for node in nodes),
@@ -153,7 +165,8 @@ def _marked(
     seen: SeenMarks, stores: Sequence[Operation], nodes: Sequence[str], origin_ns: int
 ) -> Iterator[tuple[Operation, tuple[Copy, ...]]]:
     """Each call with its copies. A value that is stored again counts only for its first call."""
-    by_mark, unused = _by_mark(seen, nodes, origin_ns), dict(seen.marks)
+    by_mark = _by_mark(seen, nodes, origin_ns)
+    unused = dict(seen.marks)
     until_ns = min(seen.disks[node].until_ns for node in nodes) - origin_ns
     for store in stores:
         mark = unused.pop(label_of(store), None)
@@ -168,29 +181,36 @@ def _marked(
 def _majority(store: Operation, nodes: Sequence[str], changes: Sequence[EffectSpan]) -> int:
     """The smallest majority of the members during a call."""
     away = (
-        one.nodes
-        for one in changes
-        if one.start_ns <= (store.end or 0) and store.start <= (one.end_ns or inf)
+        change.nodes
+        for change in changes
+        if change.start_ns <= (store.end or 0) and store.start <= (change.end_ns or inf)
     )
     return len(set(nodes).difference(*away)) // 2 + 1
 
 
 def _by_mark(seen: SeenMarks, nodes: Sequence[str], origin_ns: int) -> Mapping[int, list[Copy]]:
+    """The copies of each mark, without those in an encoding that has matched by chance."""
+
     def run_time(at_ns: int | None) -> int | None:
         return None if at_ns is None else at_ns - origin_ns
 
     def copy(node: str, one: MarkPeriod) -> Copy:
-        times = one.written_ns - origin_ns, run_time(one.durable_ns), run_time(one.removed_ns)
-        return Copy(node, *times, one.removed_by, one.file, one.times)
+        written_ns = one.written_ns - origin_ns
+        durable_ns = run_time(one.durable_ns)
+        removed_ns = run_time(one.removed_ns)
+        return Copy(node, written_ns, durable_ns, removed_ns, one.removed_by, one.file, one.times)
 
     used = set(seen.marks.values())
     found = [
-        (node, one) for node in nodes for one in seen.disks[node].sightings if one.mark in used
+        (node, sighting)
+        for node in nodes
+        for sighting in seen.disks[node].sightings
+        if sighting.mark in used
     ]
-    encodings = Counter(one.encoding for _, one in found)
+    encodings = Counter(sighting.encoding for _, sighting in found)
     least = NOISE * max(encodings.values(), default=0)
     by_mark = defaultdict(list)
-    for node, one in found:
-        if encodings[one.encoding] >= least:
-            by_mark[one.mark].append(copy(node, one))
+    for node, sighting in found:
+        if encodings[sighting.encoding] >= least:
+            by_mark[sighting.mark].append(copy(node, sighting))
     return by_mark

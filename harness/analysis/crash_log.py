@@ -52,8 +52,13 @@ def crash_line(lines: Sequence[str]) -> int | None:
             return place
         if has(Sign.GO_DEATH, line) and is_panic_at_exit(lines, place):
             return place
+    return _traceback_message(lines)
+
+
+def _traceback_message(lines: Sequence[str]) -> int | None:
+    """The index of the message of a Python traceback at the end of a log. None without one."""
     for place in range(max(1, len(lines) - AFTER_TRACEBACK), len(lines)):
-        frames = lines[max(0, place - 2) : place]
+        frames = lines[max(0, place - 2) : place]  # A frame names its file, and may quote a line.
         is_message = lines[place - 1].startswith("  ") and not lines[place].startswith(" ")
         if is_message and any(frame.startswith('  File "') for frame in frames):
             return place
@@ -77,7 +82,12 @@ def fatal_line(lines: Sequence[str]) -> int | None:
 
 
 def exit_line(lines: Sequence[str]) -> int:
-    """The index of the line in which a server reports its end. -1 if there are no lines."""
+    """The index of the line in which a server reports its end. -1 if there are no lines.
+
+    The first of these that exists is chosen: a crash, an error above a help text, a panic, a fatal
+    error or an error near the end, an earlier fatal error, the error above a final stack, and the
+    last line.
+    """
     if (crash := crash_line(lines)) is not None:
         return crash
     backwards = range(len(lines))[::-1]
@@ -116,13 +126,16 @@ def telling_line(lines: Sequence[str]) -> int:
     if not any(has(sign, line) for line in lines):
         return end  # Parsing takes much longer.
     entries = parse(enumerate(lines))  # The index of a line serves as its time.
-    before = sum(entry.place <= end for entry in entries)
-    beside = entries[max(0, before - AFTER_TRACEBACK) :]
+    entries_to_end = sum(entry.place <= end for entry in entries)
+    beside = entries[max(0, entries_to_end - AFTER_TRACEBACK) :]
     reasons = [entry for entry in beside if entry.place == end or has(sign, entry.head)]
     # Java ends a stack with the exception that began it.
     causes = [entry.place for entry in reasons if has(Sign.CAUSE, entry.head)]
     messages = rank(reasons, max(causes, default=end))
-    return messages[0][0].place if messages else end
+    if not messages:
+        return end
+    most_telling = messages[0]
+    return most_telling[0].place
 
 
 def panics(log: Path) -> Mapping[str, int]:
@@ -133,12 +146,16 @@ def panics(log: Path) -> Mapping[str, int]:
         for lines, place in _with_neighbours(file):
             if is_panic(lines, place):
                 words = _NUMBERS.sub(r"\1", quoted(lines[place]))
-                counts[first.setdefault(words, quoted_at(lines, place))] += 1
+                first_quote = first.setdefault(words, quoted_at(lines, place))
+                counts[first_quote] += 1
     return counts
 
 
 def _with_neighbours(log: Iterator[str]) -> Iterator[tuple[Sequence[str], int]]:
-    """Each line of a long log, as an index into a part that also has its stack."""
+    """Yields each line of a long log as a part of the log and its index in that part.
+
+    The part has enough lines before and after the line to contain its stack.
+    """
     lines: list[str] = []
     place = 0
     while more := [*islice(log, PART_LINES)]:

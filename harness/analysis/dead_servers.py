@@ -38,10 +38,12 @@ def exit_times(record: RunRecord) -> dict[str, list[int]]:
     """For each node, when the harness noticed the exits that it had not asked for."""
     times: dict[str, list[int]] = {}
     for result in record.results:
-        listed: Any = thaw(result.figures.get("exits", ())) if result.checker == CRASHES else ()
+        if result.checker != CRASHES:
+            continue
+        listed: Any = thaw(result.figures.get("exits", ()))
         for ended in listed:
             times.setdefault(ended["node"], []).append(ended["at_ns"])
-    return {node: sorted(some) for node, some in times.items()}
+    return {node: sorted(node_times) for node, node_times in times.items()}
 
 
 def deaths(record: RunRecord) -> list[Death]:
@@ -68,6 +70,11 @@ def dead_since(record: RunRecord, anomaly: Anomaly) -> int | None:
 
 
 def _after_exits(record: RunRecord, node: str, exits: list[int]) -> Iterator[Death]:
+    """Yields a period for each exit after which a node gave no sign of life until the next one.
+
+    If the node reports no role, its silence proves little. It must then exit again soon, or after
+    its last exit be reported as a server that does not start.
+    """
     signs = signs_of_life(record, node)
     stops = (span for fault in record.faults for span in fault.spans(Effect.DOWN, node=node))
     restarts = [span.end_ns for span in stops if span.end_ns]
@@ -83,11 +90,11 @@ def _after_exits(record: RunRecord, node: str, exits: list[int]) -> Iterator[Dea
     )
     ends = [*exits[1:], max(record.duration_ns, exits[-1]) + 1]
     for exit_ns, end_ns in zip(exits, ends, strict=True):
-        is_proof = stays_dead if exit_ns == exits[-1] else end_ns - exit_ns <= SHORT_NS
-        if (reports_role or is_proof) and is_silent(exit_ns, end_ns):
-            recent = (at_ns for at_ns in restarts if 0 <= exit_ns - at_ns <= NOTICED_NS)
-            failed = (at_ns for at_ns in recent if is_silent(at_ns, exit_ns))
-            yield Death(node, max(failed, default=exit_ns), end_ns)
+        is_proven = stays_dead if exit_ns == exits[-1] else end_ns - exit_ns <= SHORT_NS
+        if (reports_role or is_proven) and is_silent(exit_ns, end_ns):
+            recent_restarts = (at_ns for at_ns in restarts if 0 <= exit_ns - at_ns <= NOTICED_NS)
+            failed_restarts = (at_ns for at_ns in recent_restarts if is_silent(at_ns, exit_ns))
+            yield Death(node, max(failed_restarts, default=exit_ns), end_ns)
 
 
 def signs_of_life(record: RunRecord, node: str) -> list[int]:

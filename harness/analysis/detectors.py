@@ -61,7 +61,8 @@ def ends_with_report(lines: Sequence[str]) -> bool:
     if re.search(_UNDEFINED, head) and all(map(_STACK_OR_NOTE.match, rest)):
         return True
     # MemorySanitizer says "Exiting" after its summary.
-    return any(map(_END.search, [line for line in rest[-2:] if line != "Exiting"][-1:]))
+    ending = [line for line in rest[-2:] if line != "Exiting"]
+    return bool(ending and _END.search(ending[-1]))
 
 
 def ends_with_halt(lines: Sequence[str]) -> bool:
@@ -82,7 +83,8 @@ def reports_among(files: Iterable[Path]) -> bytes:
     kept = b""
     for path in files:
         with suppress(OSError), path.open("rb") as file:
-            text = (beginning := file.read(_BEGINNING_BYTES)).decode(errors="replace")
+            beginning = file.read(_BEGINNING_BYTES)
+            text = beginning.decode(errors="replace")
             is_text = "\0" not in text
             if is_text and _HINTS.search(text) and any(map(is_report, text.splitlines())):
                 kept += beginning + file.read(MOST_KEPT_BYTES // 8) + b"\n"
@@ -109,16 +111,21 @@ def reports(log: Path) -> Mapping[str, int]:
 
 
 def _counted(log: Path, first: dict[str, str]) -> Counter[str]:
-    """``first`` maps the words of a report, without numbers, to those of its first occurrence."""
+    """Counts the reports in one file.
+
+    ``first`` maps the words of a report, without numbers, to those of its first occurrence.
+    """
     counts: Counter[str] = Counter()
     with suppress(OSError), log.open(encoding="utf-8", errors="replace") as file:
         for head, stack in _with_stacks(file):
             words = _words(head, stack)
-            counts[first.setdefault(_NUMBERS.sub("", words), words)] += 1
+            first_words = first.setdefault(_NUMBERS.sub("", words), words)
+            counts[first_words] += 1
     return counts
 
 
 def _words(line: str, stack: Sequence[str]) -> str:
+    """Quotes the head of a report, with its first place in the source outside the runtime."""
     head = _head(line)
     places = (place for frame in stack for place in _PLACE.findall(frame))
     place = next((place for place in places if not OF_RUNTIME.search(place)), "")
@@ -131,6 +138,7 @@ def _head(line: str) -> str:
 
 
 def _with_stacks(lines: Iterator[str]) -> Iterator[tuple[str, list[str]]]:
+    """Yields the first line of each report, with up to :data:`STACK_LINES` lines after it."""
     head, stack = "", list[str]()
     for line in lines:
         if is_report(line):

@@ -85,7 +85,7 @@ class Exited:
 
     @property
     def has_failed(self) -> bool:
-        """Whether the exit code says so. Without a known code, the last lines must."""
+        """Whether the exit code shows a failure. Without a code, a last fatal error counts."""
         if self.exit_code is None:
             return fatal_line(self.lines[-NEAR_ERROR:]) is not None
         return self.exit_code not in STOPPED
@@ -112,15 +112,16 @@ class Exited:
         return self.is_bug and not self.was_halted and crash_line(self.lines) is None
 
     def known_by(self, anomaly: Anomaly) -> Anomaly:
-        """A violation with what tells this exit from those of other defects."""
+        """Adds the message and the place in the source by which this defect is recognised."""
         if self.is_wordless or not self.lines:
             return replace(anomaly, message=self.signal)
-        first, place = self._telling, ""
-        if is_report(self.lines[first]):
-            place = place_of(self.lines[first:])
+        telling = self._telling
+        place = ""
+        if is_report(self.lines[telling]):
+            place = place_of(self.lines[telling:])
         elif self.has_crashed:
-            place = place_of_crash(self.lines, first)
-        message = ESCAPE.sub("", message_at(self.lines, first))
+            place = place_of_crash(self.lines, telling)
+        message = ESCAPE.sub("", message_at(self.lines, telling))
         return replace(anomaly, message=message[:LONGEST_MESSAGE], place=place)
 
     @property
@@ -207,11 +208,14 @@ def kind_of_exit(event: ServerExit) -> str:
 
 def exit_words(event: ServerExit) -> str:
     """A clause such as ``n1 crashed 3 s into the run with “…”``."""
-    exited, is_crash = Exited.of(event.ended), kind_of_exit(event) == CRASH
-    said = exited.message
+    exited = Exited.of(event.ended)
+    is_crash = kind_of_exit(event) == CRASH
+    details = exited.message
     if exited.is_wordless and exited.lines:
-        said = f"after it had logged “{exited.line}”"
+        details = f"after it had logged “{exited.line}”"
     if event.reason:  # The last line of a server that was killed explains nothing.
-        said = f"{said} ({event.reason})" if is_crash and exited.lines else f"({event.reason})"
-    did = "crashed" if is_crash else "exited"
-    return f"{event.ended.node} {did} {show_ms(event.ended.at_ns)} into the run {said}"
+        details = (
+            f"{details} ({event.reason})" if is_crash and exited.lines else f"({event.reason})"
+        )
+    verb = "crashed" if is_crash else "exited"
+    return f"{event.ended.node} {verb} {show_ms(event.ended.at_ns)} into the run {details}"

@@ -20,7 +20,7 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
-from itertools import accumulate, product
+from itertools import accumulate, pairwise, product
 
 from harness.analysis.dead_servers import deaths, signs_of_life
 from harness.analysis.log_entries import Level, LogEntry
@@ -89,7 +89,9 @@ class _Absences:
                 for node in span.nodes:
                     starting[node].append(period)
         self._away = {link: _Periods(periods) for link, periods in away.items()}
-        self._starting = {node: _until_alive(record, node, some) for node, some in starting.items()}
+        self._starting = {
+            node: _until_alive(record, node, downs) for node, downs in starting.items()
+        }
         self._names = {name: node for node in self.nodes for name in _names_of(record, node)}
         names = "|".join(map(re.escape, sorted(self._names, key=len, reverse=True)))
         self._name = re.compile(rf"(?<![^\W_])(?:{names})(?![^\W_])")
@@ -111,7 +113,10 @@ class _Absences:
 
 
 def _spans(record: RunRecord) -> Iterator[EffectSpan]:
-    """A server that has died counts as down too, because the steps report its exits anyway."""
+    """Yields the effects that make nodes unreachable.
+
+    A server that has died counts as down too, because the steps report its exits anyway.
+    """
     for fault in record.faults:
         yield from fault.spans(Effect.DOWN, Effect.PAUSED, Effect.INTERRUPTED, Effect.CUT)
     for death in deaths(record):
@@ -119,15 +124,17 @@ def _spans(record: RunRecord) -> Iterator[EffectSpan]:
 
 
 def _names_of(record: RunRecord, node: str) -> list[str]:
-    """An address that several nodes share names none of them."""
+    """The texts by which a log names a node: its name, and its address if that is not shared."""
     address = record.addresses.get(node, "")
-    return (
-        [node, address] if address and [*record.addresses.values()].count(address) == 1 else [node]
-    )
+    is_unique = address and [*record.addresses.values()].count(address) == 1
+    return [node, address] if is_unique else [node]
 
 
 def _until_alive(record: RunRecord, node: str, downs: Sequence[tuple[int, int]]) -> _Periods:
-    """A server may need long after its restart, until it accepts connections."""
+    """Extends the periods in which a server was down until its next sign of life.
+
+    A server may need long after its restart, until it accepts connections.
+    """
     signs = signs_of_life(record, node)
 
     def alive_ns(restart_ns: int) -> int:
@@ -150,7 +157,7 @@ def unexplained(
             if is_survived and 0 <= (entry.time or 0) <= record.duration_ns:
                 messages[entry.shape].append((node, entry))
     hidden = {line for message in messages.values() for line in _explained(absences, message)}
-    hidden |= {(node, one.place) for node in logs for one in _heads(node, logs[node], hidden)}
+    hidden |= {(node, head.place) for node in logs for head in _heads(node, logs[node], hidden)}
     return [
         (node, entry)
         for node, entries in logs.items()
@@ -165,20 +172,20 @@ def _has_failed(entry: LogEntry) -> bool:
 
 def _heads(node: str, entries: Sequence[LogEntry], hidden: set[tuple[str, int]]) -> list[LogEntry]:
     """The lines that only announce an explained exception. They arrive together with it."""
-    return [
-        above
-        for at, entry in enumerate(entries)
-        if entry.stack and (node, entry.place) in hidden
-        for above in entries[max(0, at - 1) : at]
-        if (entry.time or 0) - (above.time or 0) <= TOGETHER_NS and above.level < Level.FATAL
-    ]
+    heads = []
+    for above, entry in pairwise(entries):
+        if entry.stack and (node, entry.place) in hidden:
+            is_together = (entry.time or 0) - (above.time or 0) <= TOGETHER_NS
+            if is_together and above.level < Level.FATAL:
+                heads.append(above)
+    return heads
 
 
 def _explained(
     absences: _Absences, message: Sequence[tuple[str, LogEntry]]
 ) -> Iterator[tuple[str, int]]:
     """The node and the place of each explained line of one message."""
-    first = message[0][1]
+    _, first = message[0]
     has_failed = _has_failed(first)
     states = [_state_of(absences, node, entry, has_failed=has_failed) for node, entry in message]
     share = states.count(_Peer.UNREACHABLE) / len(states)
@@ -193,13 +200,20 @@ def _explained(
 
 
 def _state_of(absences: _Absences, node: str, entry: LogEntry, *, has_failed: bool) -> _Peer:
-    """That of the most reachable peer that a line names."""
+    """The state of the most reachable peer that a line names.
+
+    A failed connection that names no peer gets the state of the least reachable one.
+    """
 
     def states(peers: set[str]) -> list[_Peer]:
-        found = (absences.state(node, peer, entry.time or 0) for peer in peers)
-        return sorted(found, key=lambda state: state.value)
+        return [absences.state(node, peer, entry.time or 0) for peer in peers]
+
+    def reachability(state: _Peer) -> int:
+        return state.value
 
     if named := absences.peers_in(node, entry.head):
-        return states(named)[-1]
+        return max(states(named), key=reachability)
     others = {*absences.nodes} - {node}
-    return states(others)[0] if has_failed and others else _Peer.REACHABLE
+    if has_failed and others:
+        return min(states(others), key=reachability)
+    return _Peer.REACHABLE

@@ -16,14 +16,12 @@ def failed_start(
     faults: Iterable[FaultRecord], node: str, exited: Exited, dead_ns: int, now_ns: int
 ) -> Anomaly:
     """The violation of a server that has exited at each start since ``dead_ns``."""
-    kind, blamed = (
-        findings.DOES_NOT_START_AGAIN,
-        faults_before_exit(faults, node, dead_ns, exited.line),
-    )
+    kind = findings.DOES_NOT_START_AGAIN
+    blamed = faults_before_exit(faults, node, dead_ns, exited.line)
     after = f" after {' and '.join(map(long_name, blamed))}" if blamed else ""
     sentence = f"{node} {kind}{after}"
-    said = exited.last_words if exited.lines else "its last start logged nothing"
-    steps = f"{sentence}.", said
+    last_words = exited.last_words if exited.lines else "its last start logged nothing"
+    steps = f"{sentence}.", last_words
     return exited.known_by(
         Anomaly(kind, sentence, at_ns=now_ns, steps=steps, nodes=(node,), detail=exited.line)
     )

@@ -72,22 +72,32 @@ class Keys:
         return self._keys[name]
 
     def _add(self, key: Key, step: Call, done: Operation) -> None:
-        is_in_transaction, is_ok = done.call.f == TXN, done.outcome is Outcome.OK
-        if step.f in READING if is_in_transaction else step.function.reads or step.f == TAKING:
+        """Updates a key with one step of the operation ``done``."""
+        is_in_transaction = done.call.f == TXN
+        is_ok = done.outcome is Outcome.OK
+        if is_in_transaction:
+            is_read = step.f in READING
+        else:
+            is_read = step.function.reads or step.f == TAKING
+        if is_read:
             key.read_size = max(key.read_size, key.size if is_ok else -1)
-            key.size -= step.f == TAKING and done.result is not None
+            if step.f == TAKING and done.result is not None:
+                key.size -= 1
             return
         if step.f not in ADDING | REPLACING or step.value is None:
             key.is_plain &= done.outcome is Outcome.FAIL
             return
         if isinstance(step.value, int):
             is_larger = key.write is None or step.value > key.write.value  # type: ignore[operator]
-            key.write = step if is_larger else key.write
+            if is_larger:
+                key.write = step
             key.is_in_transaction = is_in_transaction
         if is_ok:
-            key.written_size, key.written_ns = max(key.written_size, key.size), done.start
+            key.written_size = max(key.written_size, key.size)
+            key.written_ns = done.start
             key.size = key.size + 1 if step.f in ADDING else 1
-            key.is_unsure, key.failures = False, 0
+            key.is_unsure = False
+            key.failures = 0
         elif not is_answer(done.outcome, done.error):
             key.is_unsure |= done.outcome is Outcome.INFO and step.f in ADDING
             key.failures += 1
@@ -95,20 +105,26 @@ class Keys:
     def owes_read(self, name: Value) -> bool:
         """Whether neither its size nor a lack of data can explain that a read fails."""
         key = self._keys[name]
-        most = key.read_size if self._has_large_values else self._most_read
+        readable_size = key.read_size if self._has_large_values else self._most_read
         is_replaced = self._has_large_values and bool(key.write and key.write.f in REPLACING)
-        return key.is_plain and not is_replaced and 0 < key.size <= most - key.is_unsure
+        has_readable_data = key.size > 0 and _possible_size(key) <= readable_size
+        return key.is_plain and not is_replaced and has_readable_data
 
     def to_write(self, healed_ns: int) -> list[Value]:
         """The keys that have not shown since a time that they take writes, failed ones first."""
-        names = [
-            name
-            for name, key in self._keys.items()
-            if key.write and key.is_plain and not self._has_large_values
-            if key.size + key.is_unsure <= self._most_written
-            if key.failures or key.written_ns < healed_ns
-        ]
+        if self._has_large_values:
+            return []
+        names = []
+        for name, key in self._keys.items():
+            owes_write = key.write and key.is_plain and _possible_size(key) <= self._most_written
+            if owes_write and (key.failures or key.written_ns < healed_ns):
+                names.append(name)
         return sorted(names, key=lambda name: (not self[name].failures, self[name].written_ns < 0))
+
+
+def _possible_size(key: Key) -> int:
+    """The size of a key, with one more element if an unanswered change may have added it."""
+    return key.size + 1 if key.is_unsure else key.size
 
 
 def _as_step(call: Call) -> tuple[str, Value, Value]:
@@ -117,17 +133,21 @@ def _as_step(call: Call) -> tuple[str, Value, Value]:
 
 def final_reads(operations: Sequence[Operation]) -> dict[Value, list[Operation]]:
     """The final reads of each key with acknowledged changes. Other keys have nothing to lose."""
-    done = of_form(operations, lambda one: one.call.function.changes and one.outcome is Outcome.OK)
-    changed = {
-        one.call.key for one in distinct(of_form(done, lambda one: one.call.f != TXN), "key")
-    }
-    finals = of_form(operations, lambda one: one.final)
+    done = of_form(operations, _is_acknowledged_change)
+    plain = of_form(done, lambda change: change.call.f != TXN)
+    changed = {change.call.key for change in distinct(plain, "key")}
+    finals = of_form(operations, lambda operation: operation.final)
     reads = defaultdict[Value, list[Operation]](list)
     for read in having(finals, "key", changed):
         reads[read.call.key].append(read)
-    for name, read in _in_transactions(finals, keys_changed_by(of_form(done, _is_transaction))):
+    changed_in_transactions = keys_changed_by(of_form(done, _is_transaction))
+    for name, read in _in_transactions(finals, changed_in_transactions):
         reads[name].append(read)
     return reads
+
+
+def _is_acknowledged_change(operation: Operation) -> bool:
+    return operation.call.function.changes and operation.outcome is Outcome.OK
 
 
 def _is_transaction(operation: Operation) -> bool:
@@ -143,7 +163,7 @@ def _in_transactions(
 
 
 def unread(reads: dict[Value, list[Operation]]) -> dict[Value, list[Operation]]:
-    """Those of the :func:`final_reads` whose key no node has returned, not even with wrong data."""
+    """The :func:`final_reads` of the keys that no node has returned, not even with wrong data."""
     return {
         name: tries
         for name, tries in reads.items()

@@ -49,8 +49,10 @@ class Kind:
         worked = [call.outcome is Outcome.OK for call in self.calm if called_node(call) in nodes]
         if not any(worked):
             return 1.0
-        successes, failures = sum(worked), worked[::-1].index(True)
-        before = len(worked) - failures
+        successes = sum(worked)
+        last_failures = worked[::-1].index(True)
+        before = len(worked) - last_failures
+        # This is the chance that all successes come before these failures in a random order.
         return math.exp(_log_choose(before, successes) - _log_choose(len(worked), successes))
 
 

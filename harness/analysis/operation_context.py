@@ -29,10 +29,10 @@ def how_ended(fault: FaultRecord) -> str:
 def restarted_by(record: RunRecord, fault: FaultRecord) -> tuple[str, ...]:
     """The nodes of a fault whose servers were down at some time during it."""
     since, until = fault.asked_ns, fault.ended_ns or record.duration_ns
-    roles = (it for it in record.roles if it.start <= until and since < it.end)
-    down = {*fault.nodes_with(Effect.DOWN), *(it.node for it in roles if it.role == "down")}
-    maybe = fault.nodes_with(Effect.DOWN, Effect.RESTARTED, Effect.DISK_EMPTIED)
-    return tuple(node for node in maybe if node in down)
+    roles = (span for span in record.roles if span.start <= until and since < span.end)
+    down = {*fault.nodes_with(Effect.DOWN), *(span.node for span in roles if span.role == "down")}
+    candidates = fault.nodes_with(Effect.DOWN, Effect.RESTARTED, Effect.DISK_EMPTIED)
+    return tuple(node for node in candidates if node in down)
 
 
 def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ...]:
@@ -44,21 +44,24 @@ def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ..
         return ()
     at_ns = end_of(culprit)
     facts = standing(record, culprit.node, at_ns)
-    sentences = [f"The answer came from {culprit.node}{facts and ', which '}{facts}."]
+    clause = f", which {facts}" if facts else ""
+    sentences = [f"The answer came from {culprit.node}{clause}."]
     began = [fault.began_ns for fault in record.ordinary_faults if fault.began_ns is not None]
-    if record.plan and record.plan.schedule and at_ns < min(began, default=at_ns + 1):
+    is_before_faults = all(at_ns < began_ns for began_ns in began)
+    if record.plan and record.plan.schedule and is_before_faults:
         sentences.append("No fault had begun yet.")
     return tuple(sentences)
 
 
 def standing(record: RunRecord, node: str, at_ns: int) -> str:
     """Says whether a node was cut off, and which role it had, without the node's name."""
-    since, role = cut_off_since(record, node, at_ns), role_at(record, node, at_ns)
+    since = cut_off_since(record, node, at_ns)
+    role = role_at(record, node, at_ns)
     facts = []
     if since is not None:
         facts.append(f"had been cut off from the majority for {show_ms(at_ns - since)}")
     # Nothing is known about roles if the client cannot ask for the leader.
-    if role and any(it.term or it.role == "leader" for it in record.roles):
+    if role and any(span.term or span.role == "leader" for span in record.roles):
         if role.sure:
             facts.append(_role_words(record, role, at_ns))
         elif role.role == "leader":
@@ -82,8 +85,9 @@ def _role_words(record: RunRecord, role: RoleSpan, at_ns: int) -> str:
     other = max(others, key=lambda span: span.term, default=role)
     if other.term == role.term:
         return f"was the leader{term}"
-    own, its = ("still ", "") if other.term > role.term else ("", "still ")
-    return f"was {own}leader{term}, while {other.node} was {its}leader of term {other.term}"
+    if other.term > role.term:
+        return f"was still leader{term}, while {other.node} was leader of term {other.term}"
+    return f"was leader{term}, while {other.node} was still leader of term {other.term}"
 
 
 def culprit_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
@@ -115,9 +119,10 @@ def cut_off_since(record: RunRecord, node: str, at_ns: int) -> int | None:
     """The time at which partitions cut off ``node`` from the majority. None if it was connected."""
     nodes = record.plan.nodes if record.plan else ()
     periods = isolations(record.faults, nodes)
-    return next(
-        (it.since for it in periods if it.node == node and it.since <= at_ns < it.until), None
-    )
+    for period in periods:
+        if period.node == node and period.since <= at_ns < period.until:
+            return period.since
+    return None
 
 
 def named_by(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from harness.core.findings import Severity
 from harness.core.service_events import Overload, ServiceEvent, events_of
-from harness.core.verdict import UNJUDGED, CheckResult, Verdict, gravity
+from harness.core.verdict import UNJUDGED, Anomaly, CheckResult, Verdict, gravity
 
 OVERLOADED = "this machine was overloaded"
 OVERLOADED_MS, UNFINISHED_NS = "overloaded_ms", "unfinished_reads_ns"
@@ -27,7 +27,7 @@ class Starvation:
 
     @classmethod
     def of(cls, events: Sequence[ServiceEvent]) -> Starvation:
-        """Those of a run."""
+        """The periods that the events of a run report."""
         return cls(events_of(events, Overload))
 
     def excused_ns(self, since: int, until: int) -> int:
@@ -35,7 +35,9 @@ class Starvation:
 
         Starved time counts twice, because a system also needs time to recover from it.
         """
-        overlaps = (min(one.until_ns, until) - max(one.since_ns, since) for one in self.periods)
+        overlaps = (
+            min(period.until_ns, until) - max(period.since_ns, since) for period in self.periods
+        )
         return 2 * sum(max(0, overlap) for overlap in overlaps)
 
     def is_mostly_starved(self, since: int, until: int) -> bool:
@@ -61,16 +63,18 @@ def unless_unfinished(result: CheckResult, of_engine: Iterable[CheckResult]) -> 
     since_ns = _figure(of_engine, UNFINISHED_NS)
     if not since_ns or not result.anomalies:
         return result
-    proven = tuple(
-        anomaly
-        for anomaly in result.anomalies
-        if gravity(anomaly.kind) is Severity.WRONG
-        or (gravity(anomaly.kind) > Severity.WRONG and (anomaly.at_ns or since_ns) < since_ns)
-    )
+    proven = tuple(anomaly for anomaly in result.anomalies if _stands(anomaly, since_ns))
     if proven:
         return replace(result, anomalies=proven)
     words = f"{result.reason}, but the final reads were interrupted, or {OVERLOADED}"
     return unjudged(result, words)
+
+
+def _stands(anomaly: Anomaly, reads_began_ns: int) -> bool:
+    """Whether a violation holds even if the final reads have missed late data."""
+    severity = gravity(anomaly.kind)
+    is_earlier = (anomaly.at_ns or reads_began_ns) < reads_began_ns
+    return severity is Severity.WRONG or (severity > Severity.WRONG and is_earlier)
 
 
 def unjudged(result: CheckResult, reason: str) -> CheckResult:

@@ -43,7 +43,10 @@ def is_panic(lines: Sequence[str], place: int) -> bool:
 
 
 def is_panic_at_exit(lines: Sequence[str], place: int) -> bool:
-    """The same for a server that has ended. Its last line needs no stack to be its reason."""
+    """Like :func:`is_panic`, for a server that has ended.
+
+    Its last line and a failed assertion then need no stack.
+    """
     if place == len(lines) - 1 or has(Sign.ASSERTION, lines[place]):
         return names_panic(lines[place])
     return is_panic(lines, place)

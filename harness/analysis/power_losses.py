@@ -92,14 +92,18 @@ def suspect_of(
     ]
     is_damaged = any(span.kind in DATA_LOSS for _, span in spans)
     suspects = (_suspect(fault, span, message) for fault, span in spans)
+    plausible = (
+        suspect for suspect in suspects if suspect.files and (suspect.is_evident or not is_damaged)
+    )
     return max(
-        (one for one in suspects if one.files and (one.is_evident or not is_damaged)),
-        key=lambda one: (one.is_evident, one.are_named, one.span.start_ns),
+        plausible,
+        key=lambda suspect: (suspect.is_evident, suspect.are_named, suspect.span.start_ns),
         default=None,
     )
 
 
 def _suspect(fault: FaultRecord, span: EffectSpan, message: str) -> Suspect:
+    """A power loss with the files that a message names, or else with all that it has emptied."""
     if named := tuple(path for path in span.emptied if names_file(message, path)):
         return Suspect(fault, span, named, are_named=True, are_emptied=True)
     changed = dict.fromkeys(kind.file for kind in span.undone)

@@ -52,24 +52,24 @@ def watches(faults: Iterable[FaultRecord]) -> Iterator[tuple[FaultRecord, Quorum
 
 def watch_words(faults: Iterable[FaultRecord], *, broken: bool = False) -> Iterator[str]:
     """A remark for each condition of watched writes. ``broken`` means a violation."""
-    alike: defaultdict[str, dict[str, QuorumWatch]] = defaultdict(dict)
+    by_condition: defaultdict[str, dict[str, QuorumWatch]] = defaultdict(dict)
     assumed = set[str]()
     for fault, watch in watches(faults):
         if watch.acknowledged and VOTERS_ASSUMED in fault.took_effect.figures:
             assumed.add(watch.condition)
-        alike[watch.condition][fault.id] = watch
-    for condition, by_fault in alike.items():
-        early = [it for it in by_fault.values() if it.acknowledged]
+        by_condition[watch.condition][fault.id] = watch
+    for condition, by_fault in by_condition.items():
+        acknowledging = [seen for seen in by_fault.values() if seen.acknowledged]
         total = QuorumWatch(
             condition,
-            writes=sum(it.writes for it in by_fault.values()),
-            acknowledged=sum(it.acknowledged for it in early),
+            writes=sum(seen.writes for seen in by_fault.values()),
+            acknowledged=sum(seen.acknowledged for seen in acknowledging),
         )
         words = f"{total} ({', '.join(by_fault)})."
-        if early and not any(it.took_over for it in early):
+        if acknowledging and not any(seen.took_over for seen in acknowledging):
             words += " No failover followed in time."
         if condition in assumed and not broken:
             words += " This may be correct if some nodes do not vote, which members() would show."
-        if broken and not early:
+        if broken and not acknowledging:
             words += " Writes that began during the injection are not counted."
         yield words[0].upper() + words[1:]

@@ -71,7 +71,9 @@ Periods = Mapping[tuple[str, int], Sequence[LogEntry]]
 
 def choose(periods: Periods) -> dict[tuple[str, int], list[Chosen]]:
     """The most telling lines of each node in each period, in the order of its log."""
-    spread = Counter(shape for some in periods.values() for shape in {one.shape for one in some})
+    spread: Counter[bytes] = Counter()
+    for entries in periods.values():
+        spread.update({entry.shape for entry in entries})
     most_spread = max(FEW, RARE_SHARE * len(periods))
     conflicts = dict(_conflicts(periods))
 
@@ -87,7 +89,9 @@ def choose(periods: Periods) -> dict[tuple[str, int], list[Chosen]]:
     chosen = {}
     for (node, period), entries in periods.items():
         messages = rank(reversed(entries), entries[-1].time or 0)
-        lines = [min((weighed(node, entry) for entry in some), key=_order) for some in messages]
+        lines = [
+            min((weighed(node, entry) for entry in message), key=_order) for message in messages
+        ]
         if len(lines) > QUIET:
             lines = [line for line in lines if line.weight is not Weight.USUAL]
         best = sorted(lines, key=_order)[:MOST]
@@ -148,9 +152,9 @@ def _line(node: str, entry: LogEntry) -> _Line:
 
 def _changes(old: _Line, new: _Line) -> Iterator[tuple[int, int]]:
     """The place of each number, and by how much it has changed."""
-    for place, values in enumerate(zip(old.values, new.values, strict=True)):
+    for place, (before, after) in enumerate(zip(old.values, new.values, strict=True)):
         with suppress(ValueError):
-            yield place, int(values[1]) - int(values[0])
+            yield place, int(after) - int(before)
 
 
 def _growing(pairs: Sequence[tuple[_Line, _Line]]) -> set[int]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass, replace
 from itertools import pairwise, permutations
+from typing import NamedTuple
 
 from harness.core.cluster import Link
 from harness.core.faults import Effect, FaultRecord
@@ -23,8 +24,11 @@ def cut_off(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) ->
     A leader can commit only if it reaches a majority directly. If it reaches one only through other
     nodes, it still does not count as cut off.
     """
-    groups = (group for fault in faults if node in (group := fault.voters(nodes)))
-    return any(2 * len(reachable(faults, group, node)) <= len(group) for group in groups)
+    for fault in faults:
+        voters = fault.voters(nodes)
+        if node in voters and 2 * len(reachable(faults, voters, node)) <= len(voters):
+            return True
+    return False
 
 
 def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) -> frozenset[str]:
@@ -39,8 +43,8 @@ def connected(cut: Set[Link], nodes: Collection[str], node: str) -> frozenset[st
     """Like :func:`reachable`, for a set of links that are cut."""
     found, ahead = {node}, [node]
     while ahead:
-        one = ahead.pop()
-        new = {it for it in nodes if cut.isdisjoint(((one, it), (it, one)))} - found
+        current = ahead.pop()
+        new = {peer for peer in nodes if cut.isdisjoint(((current, peer), (peer, current)))} - found
         found |= new
         ahead += new
     return frozenset(found)
@@ -58,7 +62,9 @@ def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str
     Empty if there is none, or if the fault did anything else. After a one-way cut, for example,
     the old leader may prevent an election.
     """
-    cut, stopped, nodes = cut_links([fault]), fault.kept_stopped, fault.voters(nodes)
+    cut = cut_links([fault])
+    stopped = fault.kept_stopped
+    nodes = fault.voters(nodes)
     two_way = all((to, source) in cut for source, to in cut)
     has_restarted = stopped != {*fault.nodes_with(Effect.DOWN, Effect.PAUSED)}
     if not two_way or has_restarted or fault.spans(Effect.INTERRUPTED):
@@ -66,8 +72,12 @@ def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str
     running = [node for node in nodes if node not in stopped]
     # Nodes that miss another service may be unable to continue.
     lacking = {*nodes} if stopped - {*nodes} else {node for node, to in cut if to not in nodes}
-    sides = (connected(cut, running, node) for node in running if node not in lacking)
-    return next((it for it in sides if len(nodes) / 2 < len(it) < len(nodes)), frozenset())
+    for node in running:
+        if node not in lacking:
+            side = connected(cut, running, node)
+            if len(nodes) / 2 < len(side) < len(nodes):
+                return side
+    return frozenset()
 
 
 def owing_majority(
@@ -83,7 +93,7 @@ def owing_majority(
 
 def cut_links(faults: Sequence[FaultRecord]) -> set[Link]:
     """The directed links that faults keep cut until they are undone."""
-    return {link for fault in faults for it in fault.lasting(Effect.CUT) for link in it.links}
+    return {link for fault in faults for span in fault.lasting(Effect.CUT) for link in span.links}
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +116,15 @@ class Isolation:
     until: int
 
 
+class _Cut(NamedTuple):
+    """A period in which a fault kept links cut."""
+
+    since: int
+    until: int
+    fault: str
+    links: Collection[Link]
+
+
 def isolations(faults: Sequence[FaultRecord], nodes: Collection[str]) -> tuple[Isolation, ...]:
     """The periods in which nodes had no path to a majority, in order of time.
 
@@ -113,27 +132,28 @@ def isolations(faults: Sequence[FaultRecord], nodes: Collection[str]) -> tuple[I
     """
     if any(fault.spans(Effect.MEMBERS_CHANGED) for fault in faults):
         return ()
-    spans = [
-        (it.start_ns, it.end_ns, fault.id, it.links)
+    cuts = [
+        _Cut(span.start_ns, span.end_ns, fault.id, span.links)
         for fault in faults
-        for it in fault.spans(Effect.CUT)
-        if fault.took_effect.holds and it.end_ns is not None
+        for span in fault.spans(Effect.CUT)
+        if fault.took_effect.holds and span.end_ns is not None
     ]
     found: list[Isolation] = []
     voters = {node: fault.voters(nodes) for fault in faults for node in fault.voters(nodes)}
-    for since, until in pairwise(sorted({at for it in spans for at in it[:2]})):
-        active = [it for it in spans if it[0] <= since < it[1]]
-        cut = {link for *_, links in active for link in links}
+    changes = sorted({at_ns for cut in cuts for at_ns in (cut.since, cut.until)})
+    for since, until in pairwise(changes):
+        active = [cut for cut in cuts if cut.since <= since < cut.until]
+        links = {link for cut in active for link in cut.links}
         for node, peers in voters.items():
-            group = connected(cut, peers, node)
+            group = connected(links, peers, node)
             if 2 * len(group) > len(peers):
                 continue
-            before = next((it for it in found if (it.node, it.until) == (node, since)), None)
+            before = next((old for old in found if (old.node, old.until) == (node, since)), None)
             # With two groups one after the other, a node may reach a majority in turn.
             if before is not None and 2 * len(before.group | group) <= len(peers):
                 found.remove(before)
                 found.append(replace(before, group=before.group | group, until=until))
             else:
-                _, _, last, _ = max(active, key=lambda it: it[0])
-                found.append(Isolation(last, node, group, since, until))
-    return tuple(sorted(found, key=lambda it: it.since))
+                latest = max(active, key=lambda cut: cut.since)
+                found.append(Isolation(latest.fault, node, group, since, until))
+    return tuple(sorted(found, key=lambda isolation: isolation.since))

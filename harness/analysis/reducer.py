@@ -125,6 +125,7 @@ class Reducer(Generic[F, C]):
         return has_shrunk and not self._pending and not self._one_round
 
     def _untried(self) -> Iterator[Attempt[F, C]]:
+        """Yields the remaining runs of each proposal, and rejects its change after the last one."""
         base = self.smallest
         for proposal in self._propose(base):
             if proposal.change in self._rejected:

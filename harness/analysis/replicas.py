@@ -34,33 +34,35 @@ class Copy:
     def words(self, other: Copy) -> str:
         """The value and its replica. A long value is cut to where it differs from the other one."""
         value = show(self.value)
-        same = [*map(eq, value, show(other.value)), False].index(False)
-        start = max(0, min(same - SHOWN // 2, len(value) - SHOWN))
-        before, after = "…" if start else "", "…" if value[start + SHOWN :] else ""
+        first_difference = [*map(eq, value, show(other.value)), False].index(False)
+        start = max(0, min(first_difference - SHOWN // 2, len(value) - SHOWN))
+        before = "…" if start else ""
+        after = "…" if value[start + SHOWN :] else ""
         return f"{before}{value[start : start + SHOWN]}{after} at {self.read.node or self.read.who}"
 
 
 def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
     """The copies of each key. If there are final reads, only these count."""
-    changed: dict[Value, int] = {}
+    changed_ns: dict[Value, int] = {}
     reads = []
-    for it in of_form(operations, lambda it: it.outcome is not Outcome.FAIL):
-        if not only_reads(it.call):
-            for key in changed_keys(it.call) or [it.call.key]:
-                changed[key] = max(changed.get(key, 0), it.end or it.start)
-        elif it.outcome is Outcome.OK:
-            reads.append(it)
-    are_sets = any(it.call.f == "add" for it in samples(operations))
+    for done in of_form(operations, lambda operation: operation.outcome is not Outcome.FAIL):
+        if not only_reads(done.call):
+            for key in changed_keys(done.call) or [done.call.key]:
+                changed_ns[key] = max(changed_ns.get(key, 0), done.end or done.start)
+        elif done.outcome is Outcome.OK:
+            reads.append(done)
+    are_sets = any(sample.call.f == "add" for sample in samples(operations))
+    final_reads = [read for read in reads if read.final]
     found: dict[Value, dict[str, Copy]] = {}
-    for read in [it for it in reads if it.final] or reads:
+    for read in final_reads or reads:
         for key, value in answers(read):
-            if key in changed and read.start > changed[key]:
+            if key in changed_ns and read.start > changed_ns[key]:
                 if are_sets and isinstance(value, tuple):
                     value = tuple(sorted({*value}, key=show))
                 value = None if value in ("", ()) else value
-                copy = Copy(key, value, read, read.start - changed[key])
+                copy = Copy(key, value, read, read.start - changed_ns[key])
                 found.setdefault(key, {})[read.node or read.who] = copy
-    return {key: [*it.values()] for key, it in found.items()}
+    return {key: [*by_replica.values()] for key, by_replica in found.items()}
 
 
 def answers(read: Operation) -> Iterator[tuple[Value, Value]]:
@@ -72,21 +74,30 @@ def answers(read: Operation) -> Iterator[tuple[Value, Value]]:
 
 
 def differences(keys: Mapping[Value, Sequence[Copy]], least_ns: int = 0) -> list[tuple[Copy, Copy]]:
-    """Two different copies of each key that has such, at least ``least_ns`` old. Oldest first."""
+    """A pair of different copies for each key that has one, with the oldest difference first.
+
+    Only copies that were read at least ``least_ns`` after the last change count. The second copy of
+    a pair is the one that was read last.
+    """
     found = []
-    for some in keys.values():
-        old = sorted((it for it in some if it.age_ns >= least_ns), key=lambda it: -it.age_ns)
-        found += [(it, old[0]) for it in old if it.value != old[0].value][:1]
-    return sorted(found, key=lambda it: -it[0].age_ns)
+    for key_copies in keys.values():
+        settled = [copy for copy in key_copies if copy.age_ns >= least_ns]
+        settled.sort(key=lambda copy: -copy.age_ns)
+        for copy in settled:
+            if copy.value != settled[0].value:
+                found.append((copy, settled[0]))
+                break
+    return sorted(found, key=lambda pair: -pair[0].age_ns)
 
 
 def final_differences(
     operations: Sequence[Operation], least_ns: int = 0
 ) -> list[tuple[Copy, Copy]]:
     """The :func:`differences` in the final reads of a run. It is fast if there are none."""
-    final = of_form(operations, lambda it: it.final and it.outcome is Outcome.OK)
-    found = {answer for it in final if only_reads(it.call) for answer in answers(it)}
-    return differences(copies(operations), least_ns) if len(found) > len(dict(found)) else []
+    final = of_form(operations, lambda done: done.final and done.outcome is Outcome.OK)
+    found = {answer for read in final if only_reads(read.call) for answer in answers(read)}
+    has_key_with_two_values = len(found) > len(dict(found))
+    return differences(copies(operations), least_ns) if has_key_with_two_values else []
 
 
 def difference_words(found: Sequence[tuple[Copy, Copy]], *, timed: bool = True) -> str:

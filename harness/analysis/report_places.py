@@ -57,16 +57,17 @@ def place_of(report: Sequence[str]) -> str:
 def place_of_crash(lines: Sequence[str], message: int) -> str:
     """The place for the exception or the panic in a line of a log. Empty if it has no stack."""
     entries = parse(enumerate(ESCAPE.sub("", line) for line in lines))
-    above = [
+    stack_above = [
         at for entry in entries if entry.place == message for at in entry.stack if at < message
     ]
-    if above:  # Python prints its stack first, and the innermost call last.
-        frames = [*filter(None, _frames([lines[at] for at in reversed(above)]))]
+    if stack_above:  # Python prints its stack first, and the innermost call last.
+        frames = [*filter(None, _frames([lines[at] for at in reversed(stack_above)]))]
         return min(frames, key=_distance).place if frames else ""
     return place_of(["", *lines[message + 1 :]])
 
 
 def _distance(frame: _Frame) -> tuple[bool, bool]:
+    """A sort key that puts the server's own frames first, and then those with a source file."""
     return frame.is_of_library, not frame.has_source
 
 

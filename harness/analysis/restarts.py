@@ -92,11 +92,13 @@ async def bring_all_back(
         may_start: whether a server may be started now. Otherwise it is only waited for.
     """
     loop = asyncio.get_running_loop()
-    deadline, give_up = loop.time() + limit_s, loop.time() + insists_s
+    deadline = loop.time() + limit_s
+    give_up = loop.time() + insists_s
     servers = [_Server(cluster, node, insists_s > 0, may_start) for node in nodes]
     waiting = servers
     while True:
-        await asyncio.gather(*[server.start() for server in waiting if await server.needs_start()])
+        gone = [server for server in waiting if await server.needs_start()]
+        await asyncio.gather(*(server.start() for server in gone))
         served = await serving([server.node for server in waiting])
         for server in waiting:
             await server.look(serves=server.node in served)
@@ -109,6 +111,8 @@ async def bring_all_back(
 
 @dataclass(slots=True)
 class _Server:
+    """A server that is to come back. While it ``insists``, it is started again after an exit."""
+
     cluster: Cluster
     node: str
     insists: bool
@@ -138,6 +142,7 @@ class _Server:
             self.result = NotStarted(error)
 
     async def look(self, *, serves: bool) -> None:
+        """Updates the result. An exit after its start counts even if the server ``serves``."""
         if self.log_offset is not None and isinstance(self.result, Silent):
             state = await self.cluster.processes.state(self.node)
             if state.state == "gone" and self.may_start(self.node):

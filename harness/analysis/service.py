@@ -30,6 +30,11 @@ BY_CHANCE = 1e-6
 FIRST_CALLS, STEADY_SHARE = 30, 0.9
 """A node that serves a smaller share of its first calls may have only some of the keys."""
 
+_LEAST_SENT = 5
+"""This number of a node's first calls always counts for that share."""
+_TURN_SHARE = 1 / 4
+"""Nodes serve side by side if more than this share of the answers follow one of another node."""
+
 PAUSE_NS = 2 * SECOND
 """If clients make no call for longer, the system may have served meanwhile."""
 
@@ -99,11 +104,11 @@ class Service:
 
     def __init__(self, kind: str, operations: Iterable[Operation]) -> None:
         self.kind = kind
-        calls = [it for it in operations if not it.final and kind_of(it.call) == kind]
+        calls = [call for call in operations if not call.final and kind_of(call.call) == kind]
         # A system that takes no writes can still refuse a compare-and-set because of its value.
-        self._has_plain_writes = any(it.call.function.blind for it in calls)
-        telling = (it for it in calls if it.error != MISMATCH or not self._has_plain_writes)
-        self.calls = sorted(telling, key=lambda it: it.start)
+        self._has_plain_writes = any(call.call.function.blind for call in calls)
+        telling = (call for call in calls if call.error != MISMATCH or not self._has_plain_writes)
+        self.calls = sorted(telling, key=lambda call: call.start)
 
     def is_served(self, outcome: Outcome, error: str | None) -> bool:
         """Whether the end of a call shows that the service works."""
@@ -115,46 +120,66 @@ class Service:
 
     def served(self, calls: Iterable[Operation]) -> list[Operation]:
         """Those of the calls that were served."""
-        return [it for it in calls if self.is_served(it.outcome, it.error)]
+        return [call for call in calls if self.is_served(call.outcome, call.error)]
 
     def at(self, node: str | None) -> Sequence[Operation]:
         """The calls at a node. None means all nodes."""
-        return [it for it in self.calls if called_node(it) == node] if node else self.calls
+        return [call for call in self.calls if called_node(call) == node] if node else self.calls
 
     def equals(self, faults: Iterable[FaultRecord]) -> list[str]:
         """The nodes that served side by side before the first fault.
 
         Empty if only one node served at a time, because another one may take over its role.
         """
-        first_ns = min((it.asked_ns for it in faults), default=FOREVER)
-        before = [it for it in self.calls if (it.end or it.start) < first_ns]
+        first_ns = min((fault.asked_ns for fault in faults), default=FOREVER)
+        before = [call for call in self.calls if (call.end or call.start) < first_ns]
         steady: list[Operation] = []
         for node in dict.fromkeys(map(called_node, before)):
-            early = [it for it in before if called_node(it) == node][:FIRST_CALLS]
-            if served := self.served(early):
-                # An outage may have begun after these, so later failures do not count.
-                sent = max(sum(it.start <= served[-1].start for it in early), min(len(early), 5))
-                # Conflicts abort transactions at any node.
-                if served[0].call.f == TXN or len(served) >= STEADY_SHARE * sent:
-                    steady += served
-        order = [called_node(it) for it in sorted(steady, key=lambda it: it.end or 0)]
+            early = [call for call in before if called_node(call) == node][:FIRST_CALLS]
+            steady += self._steadily_served(early)
+        order = [called_node(call) for call in sorted(steady, key=lambda call: call.end or 0)]
+        nodes = {*order}
+        # Nodes that serve side by side alternate often, unlike leaders that follow each other.
         turns = sum(one != other for one, other in pairwise(order))
-        return sorted({*order}) if turns > max(len({*order}) + 1, len(order) / 4) else []
+        return sorted(nodes) if turns > max(len(nodes) + 1, _TURN_SHARE * len(order)) else []
+
+    def _steadily_served(self, early: Sequence[Operation]) -> list[Operation]:
+        """The served calls among the first ones of a node. Empty if it has served too few."""
+        served = self.served(early)
+        if not served:
+            return []
+        # An outage may have begun after these, so later failures do not count.
+        until_last_served = sum(call.start <= served[-1].start for call in early)
+        sent = max(until_last_served, min(len(early), _LEAST_SENT))
+        # Conflicts abort transactions at any node.
+        is_steady = served[0].call.f == TXN or len(served) >= STEADY_SHARE * sent
+        return served if is_steady else []
 
     def outages(self, node: str | None, timeout_ns: int) -> Iterator[Outage]:
-        """The outages of a node, or of all nodes. Clients wait ``timeout_ns`` for an answer."""
+        """The outages of a node, or of all nodes. Clients wait ``timeout_ns`` for an answer.
+
+        An outage is a row of calls that began between the same two answers, without a long pause.
+        """
         calls = self.at(node)
-        answers = sorted(it.end or 0 for it in self.served(calls))
+        answers = sorted(served.end or 0 for served in self.served(calls))
         row: list[Operation] = []
-        place = waited_ns = 0
-        for call in (*calls, None):
-            after = bisect_right(answers, call.start) if call else -1
-            if call is None or after != place or call.start > waited_ns + PAUSE_NS:
+        answers_before_row = waited_ns = 0
+        for call in (*calls, None):  # None ends the last row.
+            answers_before = bisect_right(answers, call.start) if call else -1
+            if (
+                call is None
+                or answers_before != answers_before_row
+                or call.start > waited_ns + PAUSE_NS
+            ):
                 if len(row) >= LEAST_CALLS:
-                    ended = place < len(answers)
-                    until = min(waited_ns, answers[place] if ended else self.calls[-1].start)
+                    ended = answers_before_row < len(answers)
+                    until = min(
+                        waited_ns, answers[answers_before_row] if ended else self.calls[-1].start
+                    )
                     yield Outage(self.kind, node, row[0].start, until, row, ended)
-                row, place, waited_ns = [], after, 0
+                row = []
+                answers_before_row = answers_before
+                waited_ns = 0
             if call is not None:
                 row.append(call)
                 waited_ns = max(waited_ns, call.end or call.start + timeout_ns)
@@ -163,7 +188,7 @@ class Service:
 def services(operations: Sequence[Operation]) -> list[Service]:
     """The writes and the reads of a load, except a kind that never worked."""
     found = (Service(kind, operations) for kind in (WRITE, READ))
-    return [it for it in found if it.served(it.calls)]
+    return [service for service in found if service.served(service.calls)]
 
 
 def longest_wait(
@@ -175,18 +200,27 @@ def longest_wait(
     record. A time without any call is no part of a period.
     """
     answers = sorted(call.end or 0 for call in operations if call.outcome is Outcome.OK)
-    answers = answers[max(0, bisect_right(answers, recovery_ns[0]) - 1) :]
+    load_end_ns, _ = recovery_ns
+    last_of_load = max(0, bisect_right(answers, load_end_ns) - 1)
+    answers = answers[last_of_load:]
     calls = ((call.start, call.end or call.start + timeout_ns) for call in operations)
-    busy: list[tuple[int, int]] = []
-    for start, end in sorted((recovery_ns, *calls)):
-        if busy and start <= busy[-1][1] + PAUSE_NS:
-            busy[-1] = busy[-1][0], max(end, busy[-1][1])
-        else:
-            busy.append((start, end))
+    busy = _joined((recovery_ns, *calls))
     periods = (
         (max(since, start), min(until, end))
         for start, end in busy
-        if end >= recovery_ns[0]
+        if end >= load_end_ns
         for since, until in pairwise(answers)
     )
     return max(periods, key=lambda period: period[1] - period[0], default=(0, 0))
+
+
+def _joined(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Sorts periods, and joins those that are at most :data:`PAUSE_NS` apart."""
+    joined: list[tuple[int, int]] = []
+    for start, end in sorted(periods):
+        if joined and start <= joined[-1][1] + PAUSE_NS:
+            earlier_start, earlier_end = joined[-1]
+            joined[-1] = earlier_start, max(end, earlier_end)
+        else:
+            joined.append((start, end))
+    return joined

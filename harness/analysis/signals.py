@@ -32,7 +32,8 @@ _SEGMENTATION_FAULT = re.compile(SEGMENTATION_FAULT)
 def fatal_signal(exit_code: int | None, lines: Sequence[str]) -> str:
     """The name of the signal by which a server has crashed. Empty if there was none."""
     for match in filter(None, map(_HANDLED.search, reversed(lines))):
-        name = match[1] or SIGNALS.get(int(match[2]), "")
+        logged_name, logged_number = match.groups()
+        name = logged_name or SIGNALS.get(int(logged_number), "")
         if name in SIGNALS.values():
             return name
     code = exit_code or 0

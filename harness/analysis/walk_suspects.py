@@ -33,8 +33,10 @@ def likely_starts(record: RunRecord, anomaly: Anomaly, scenes: Sequence[Scene]) 
     leaves = [*_last_leaves(scenes, _showing_nodes(record, anomaly))]
     first_call_ns = min((call.start for call in named_by(record, anomaly)), default=0)
     under_way = [place for place, scene in enumerate(scenes) if scene.began_ns <= first_call_ns]
-    later = (*leaves, len(scenes) - 1, *under_way[-1:])
-    return [*dict.fromkeys((*leaves, *(_complete_before(scenes, place) for place in later)))]
+    last_step = len(scenes) - 1
+    moments = (*leaves, last_step, *under_way[-1:])
+    complete = [_complete_before(scenes, place) for place in moments]
+    return [*dict.fromkeys((*leaves, *complete))]
 
 
 def _showing_nodes(record: RunRecord, anomaly: Anomaly) -> Sequence[str]:
@@ -44,6 +46,7 @@ def _showing_nodes(record: RunRecord, anomaly: Anomaly) -> Sequence[str]:
 
 
 def _last_leaves(scenes: Sequence[Scene], nodes: Sequence[str]) -> Iterator[int]:
+    """Yields for each node the place of the scene with which its last absence began."""
     for node in nodes:
         away = {place for place, scene in enumerate(scenes) if scene.roles.get(node) == AWAY}
         if away:
