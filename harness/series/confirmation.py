@@ -127,9 +127,10 @@ class Repetitions:
         assert original.plan
         longer_s = self.plan.spec.time_limit_s - original.plan.spec.time_limit_s
         began_ns = min((phase.start for phase in original.phases), default=0)
-        run_s = (original.duration_ns - began_ns) / SECOND + max(0, longer_s)
-        run_s = SIMULATION_S if self.plan.simulated else run_s + START_S
-        return budget_words(ceil(ceil(self.tally.missing / self._jobs) * run_s))
+        real_s = (original.duration_ns - began_ns) / SECOND + max(0, longer_s)
+        run_s = SIMULATION_S if self.plan.simulated else real_s + START_S
+        batches = ceil(self.tally.missing / self._jobs)
+        return budget_words(ceil(batches * run_s))
 
     def _check_fix(self, scratch: Path, accepted: Accepted) -> None:
         """Makes the runs that can disprove a fix, but must not count for the rate."""
@@ -147,7 +148,7 @@ class Repetitions:
         return self.with_new_seed()
 
     def with_new_seed(self) -> Plan:
-        """Begins a run."""
+        """Counts a further run as begun, and returns its plan, which has a new seed."""
         earlier = Rate.stored_in(self.original).tried
         seed = derive(self.plan.spec.seed, f"trial/{earlier}/{self._begun}").randrange(_SEEDS)
         self._begun += 1
@@ -155,15 +156,25 @@ class Repetitions:
         return replace(self.plan, spec=replace(self.plan.spec, seed=seed))
 
     def learn(self, plan: Plan, run: RunSummary, record: RunRecord | None) -> bool:
+        """Counts a run that has ended. Returns True if the runs so far are enough.
+
+        Raises:
+            UsageError: the options are wrong.
+            EnvironmentFailure: the run could not take place, and all earlier runs were unclear.
+        """
         tally = self.tally
         judged = self.wanted.judge(record)
         is_unclear = judged.shown is Shown.UNCLEAR
         was_crowded = self._running.end(plan.spec.seed, record, is_unclear=is_unclear)
         if run.exit_code is ExitCode.USAGE:
             raise UsageError(run.sentence)
-        if run.exit_code is ExitCode.ENVIRONMENT and tally.rate.unclear and not tally.rate.tried:
+        were_all_unclear = tally.rate.unclear and not tally.rate.tried
+        if run.exit_code is ExitCode.ENVIRONMENT and were_all_unclear:
             raise EnvironmentFailure(run.sentence)
-        if was_crowded or run.cut or self._has_lacked_time(plan, judged):
+        if was_crowded or run.cut:
+            return False
+        has_lacked_time = self._has_lacked_time(plan, judged)
+        if has_lacked_time:
             return False
         tally.add(judged)
         if record and judged.shown in _WORDS:
@@ -171,12 +182,14 @@ class Repetitions:
         else:
             self.doubt = f"{judged.shortfall}." if judged.shortfall else run.sentence
             self.say(f"     A run does not count: {self.doubt}")
-            self.other = record if judged.shown is Shown.OTHER else self.other
+            if judged.shown is Shown.OTHER:
+                self.other = record
         if not self.is_unchanged:
             return bool(tally.failed) or not tally.missing
         return not (tally.missing or len(self._running))  # A rate needs the slower runs too.
 
     def _note(self, record: RunRecord, judged: Judged) -> None:
+        """Prints the result of a run that counts, and keeps the best example of the violation."""
         if self.is_unchanged and not self.is_fresh:
             self.is_unchanged = is_same_system(self.original, record)
         self._has_written |= has_written(record)
@@ -192,21 +205,15 @@ class Repetitions:
         self.say(f"{self.tally.rate.tried:>3}  {words}")
 
     def _has_lacked_time(self, plan: Plan, judged: Judged) -> bool:
-        """Gives the further runs more time, if a run has shown that they need it."""
-        if judged.shown is Shown.SAME and self.patience_s > plan.spec.recovery_timeout_s:
-            if self.plan.spec.recovery_timeout_s < self.patience_s:
-                self.plan = waiting(self.plan, self.patience_s)
-                waited_s = plan.spec.recovery_timeout_s
-                self.is_unchanged = False
-                self.obstacle = (
-                    f"A run did not serve within {waited_s:g} s, as before the fix. But it did "
-                    "recover in the runs that waited longer."
-                )
-                self.say(f"A run did not serve within {waited_s:g} s. Further runs wait longer.")
+        """Returns whether a run had too little time to count. Further runs then get more."""
+        has_waited_less = self.patience_s > plan.spec.recovery_timeout_s
+        if judged.shown is Shown.SAME and has_waited_less:
+            self._wait_longer(waited_s=plan.spec.recovery_timeout_s)
             return True
         if not judged.slowness:
             return False
-        if plan.spec.time_limit_s < self.plan.spec.time_limit_s:
+        is_stretched_already = plan.spec.time_limit_s < self.plan.spec.time_limit_s
+        if is_stretched_already:
             return True
         factor = max(2, ceil(judged.slowness))
         if self.tally.needed is None or factor * plan.spec.time_limit_s > LONGEST_LOAD_S:
@@ -219,6 +226,18 @@ class Repetitions:
             f"long, which takes about {self._duration()}."
         )
         return True
+
+    def _wait_longer(self, waited_s: float) -> None:
+        """Lets further runs wait for a recovery as long as the original did."""
+        if self.plan.spec.recovery_timeout_s >= self.patience_s:
+            return
+        self.plan = waiting(self.plan, self.patience_s)
+        self.is_unchanged = False
+        self.obstacle = (
+            f"A run did not serve within {waited_s:g} s, as before the fix. But it did "
+            "recover in the runs that waited longer."
+        )
+        self.say(f"A run did not serve within {waited_s:g} s. Further runs wait longer.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,7 +282,7 @@ def confirm(
     elif has_changed or (original.setup and original.setup.code != digest_now(plan)):
         say(NO_RATE)
         is_warned = True
-    runs = Repetitions(original, wanted, plan, tally, say, not has_changed)
+    runs = Repetitions(original, wanted, plan, tally, say, is_unchanged=not has_changed)
     failed = None
     if short_s := original.repeats.patience_s:  # The rate is that of runs which waited less.
         runs.plan = waiting(plan, short_s)
@@ -308,8 +327,9 @@ class _Together:
 
     def next(self) -> Plan | None:
         """After the first few runs, one at a time follows while any finding's rate is vague."""
-        is_vague_one = any(is_vague(runs.tally.rate) for runs in self.each)
-        is_due = is_vague_one and self._ended == self._begun < LONGEST_MEASUREMENT
+        has_vague_rate = any(is_vague(runs.tally.rate) for runs in self.each)
+        have_all_ended = self._ended == self._begun
+        is_due = has_vague_rate and have_all_ended and self._begun < LONGEST_MEASUREMENT
         if self._begun >= FEWEST_RUNS and not is_due:
             return None
         self._begun += 1
@@ -327,14 +347,14 @@ class _Together:
 def measure_unreduced(
     found: Sequence[RunRecord], out: Path, accepted: Accepted, limit_s: float, jobs: int = 0
 ) -> None:
-    """Repeats a plan with new seeds, and stores the rate of each run that it has given.
+    """Repeats the plan of the runs in ``found`` with new seeds, and stores a rate for each run.
 
-    These are the findings of a search of crash states, or one run that repeats exactly. The own
-    seed of such a run gives no rate, because any change of the code sends the run another way.
+    ``found`` has the findings of a search of crash states, or one run that repeats exactly. The
+    original seed gives no rate, because any change of the code sends the run another way.
     """
     plan = _plan(found[0], yes=True)
     measuring = partial(Repetitions, plan=plan, say=lambda _: None, is_fresh=True)
-    each = [measuring(one, _wanted(one), tally=Tally(None)) for one in found]
+    each = [measuring(record, _wanted(record), tally=Tally(None)) for record in found]
     options = TrialOptions(accepted=accepted, jobs=jobs, budget=Budget(time.time() + limit_s))
     with scratch_in(out) as scratch:
         run_trials(_Together(each), plan, scratch, options)
@@ -354,7 +374,7 @@ def _plan(original: RunRecord, *, yes: bool) -> Plan:
 
 
 def _of_other_findings(original: RunRecord, accepted: Accepted) -> Accepted:
-    """The user may have accepted the finding until its fix."""
+    """Returns the accepted findings, except the original's own, which the runs must still show."""
     own = original.ending.own
     ids = {own.id, *own.other_ids} if own else set()
     ids |= {entry.id for entry in accepted.entries if entry.guess in ids}

@@ -32,13 +32,15 @@ class Crowding:
         self._beside = {one: max(most, len(pending)) for one, most in pending.items()}
 
     def end(self, trial: Hashable, record: RunRecord | None, *, is_unclear: bool) -> bool:
-        """Returns whether the other trials may have kept the system from getting its chance."""
+        """Ends a trial. Returns whether other trials may have made it unclear through overload.
+
+        In that case, only half as many trials take place at a time from now on.
+        """
         at_once = self._beside.pop(trial, 1)
         if not (is_unclear and at_once > 1 and record and was_overloaded(record.results)):
             return False
-        if at_once // 2 < self._most:
-            self._most = at_once // 2
-            self.say(
-                f"The machine was overloaded. Trying {counted(at_once // 2, 'run')} at a time."
-            )
+        half = at_once // 2
+        if half < self._most:
+            self._most = half
+            self.say(f"The machine was overloaded. Trying {counted(half, 'run')} at a time.")
         return True

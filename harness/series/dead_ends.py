@@ -33,7 +33,8 @@ class DeadEnds:
         if has_written or run.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             self._working.add(_client(run.spec))
         elif run.spec.client:
-            self._failures[_client(run.spec)] += 2 if run.before else 1
+            attempts = 2 if run.before else 1  # A repeated run also stands for its first attempt.
+            self._failures[_client(run.spec)] += attempts
         return run.spec in self and not was_known
 
     def __contains__(self, spec: RunSpec) -> bool:

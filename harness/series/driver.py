@@ -73,7 +73,15 @@ def run_series(
     Raises:
         KeyboardInterrupt: the user interrupted the series.
     """
-    specs, is_enough, pending, interrupted = iter(runs), False, list[RunSpec](), Event()
+    specs = iter(runs)
+    pending: list[RunSpec] = []
+    interrupted = Event()
+    is_enough = False
+
+    def should_wait() -> bool:
+        if not len(executor):
+            return False
+        return budget.left_s() > 0 or any(map(is_awaited, pending))
 
     def has_room() -> bool:
         return budget.left_s() > 0 and not interrupted.is_set() and executor.has_room()
@@ -85,7 +93,7 @@ def run_series(
                     executor.submit(spec)
                     pending.append(spec)
                 show(pending)
-                if not (len(executor) and (budget.left_s() > 0 or any(map(is_awaited, pending)))):
+                if not should_wait():
                     break
                 for run in executor.ended():
                     pending = [spec for spec in pending if spec != run.spec]
@@ -102,6 +110,9 @@ def run_series(
 
 
 def _deliver(run: RunSummary, learn: Callable[[RunSummary], bool | None]) -> bool:
-    """An interrupted run counts only if it has left a folder, which the user must hear of."""
+    """Gives a result to ``learn``, and returns whether the series ends.
+
+    An interrupted run is skipped, unless it has left a folder, which the user must hear of.
+    """
     with uninterrupted():  # Otherwise a finding could get lost while its report is written.
         return bool((run.folder or not run.interrupted) and learn(run))

@@ -72,12 +72,15 @@ class Exploration:
         self._aimed: set[tuple[int, str]] = set()
 
     def __iter__(self) -> Iterator[RunSpec | None]:
-        seeds, skipped = count(self._log.results.next_seed(self._log.number)), 0
+        """Yields runs until the budget ends. None means that another run has to end first."""
+        seeds = count(self._log.results.next_seed(self._log.number))
+        skipped = 0
         while skipped < MOST_SKIPPED and self._budget.left_s() > 0:
             if not (choice := self._choose()):
                 yield None
             elif self._fits(choice.combination.spec):
-                spec, skipped = replace(choice.combination.spec, seed=next(seeds)), 0
+                skipped = 0
+                spec = replace(choice.combination.spec, seed=next(seeds))
                 self._chosen[spec.seed] = choice
                 self._explorer.begin(choice.group, spec)
                 yield spec
@@ -85,15 +88,21 @@ class Exploration:
                 skipped += 1
 
     def _choose(self) -> Choice | None:
-        """While repeats are due, another run must end before their part of the budget."""
+        """Returns a run that settles a doubt about copies, the explorer's choice, or a repeat.
+
+        While repeats are due, the explorer's choice must end before their part of the budget.
+        """
         for run in self._log.short_runs:
-            if (run.spec.nodes, run.spec.workload) not in self._aimed:
-                self._aimed.add((run.spec.nodes, run.spec.workload))
+            aim = run.spec.nodes, run.spec.workload
+            if aim not in self._aimed:
+                self._aimed.add(aim)
                 if choice := self._explorer.aim_at_copies(run.spec):
                     return choice
-        left_s = (self._before_repeats if self._repeats else self._budget).left_s()
-        choice = self._explorer.choose(left_s if self._is_real else inf) if left_s >= 0 else None
-        return choice or (self._repeats.pop(0) if self._repeats else None)
+        budget = self._before_repeats if self._repeats else self._budget
+        left_s = budget.left_s()
+        if left_s >= 0 and (choice := self._explorer.choose(left_s if self._is_real else inf)):
+            return choice
+        return self._repeats.pop(0) if self._repeats else None
 
     def learn_start(self, start: Start) -> None:
         """After the first start of a slow server, says what the budget allows."""
@@ -101,20 +110,24 @@ class Exploration:
             self._log.progress.line(words)
 
     def learn(self, run: RunSummary) -> bool:
-        """Returns whether the run has a new finding."""
+        """Gives a result to the explorer and the log. Returns whether it has a new finding."""
         choice = self._chosen.pop(run.spec.seed)
         if run.cut:
             self._explorer.forget(run.spec, run.wall_s)
-        if run.cut and self._budget.left_s() > AFTER_LOAD_S and not run.full_disk:
-            name = label(choice.combination)
-            self._log.say(f"{name} needs too much of this budget, so it was ended.", run)
-            return False
-        if not (run.cut or run.is_lost or run.interrupted or self._remember(choice, run)):
-            name = label(choice.combination)
-            self._log.say(f"{name} does not fit this system, and is left out.", run)
-            return False
+            has_budget_left = self._budget.left_s() > AFTER_LOAD_S
+            if has_budget_left and not run.full_disk:
+                name = label(choice.combination)
+                self._log.say(f"{name} needs too much of this budget, so it was ended.", run)
+                return False
+        elif not (run.is_lost or run.interrupted):
+            fits = self._remember(choice, run)
+            if not fits:
+                name = label(choice.combination)
+                self._log.say(f"{name} does not fit this system, and is left out.", run)
+                return False
         is_new = self._log.add(run, choice.combination)
-        is_fixed = any(map(fix_of, run.findings[:1]))  # A repeat could not show it.
+        # Later runs simulate the fix of a missing sync, so a repeat could not show the finding.
+        is_fixed = bool(run.findings and fix_of(run.findings[0]))
         if is_new and not (is_fixed or mode_of(run.spec).restores_disks):
             self._repeats += [choice] * REPEATS
         return is_new

@@ -88,27 +88,28 @@ def found_ns(record: RunRecord) -> int | None:
 
 def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
     """Converts the record of a run to its summary."""
-    how, worst = record.ending, leading_violation(record.ending.own, record.results)
-    judges = record.plan.checkers if record.plan else ()
-    kinds = {doubt.kind for doubt in how.doubts}
-    has_only_signs = how.exit_code is ExitCode.UNKNOWN and Sign.NO_VERDICT not in kinds
+    ending = record.ending
+    worst = leading_violation(ending.own, record.results)
+    planned_checks = record.plan.checkers if record.plan else ()
+    signs = {doubt.kind for doubt in ending.doubts}
+    has_only_signs = ending.exit_code is ExitCode.UNKNOWN and Sign.NO_VERDICT not in signs
     return RunSummary(
         spec=spec,
-        word=how.word,
-        exit_code=how.exit_code,
-        sentence=how.sentence,
+        word=ending.word,
+        exit_code=ending.exit_code,
+        sentence=ending.sentence,
         found_by=found_by(record),
         found_ns=found_ns(record),
         virtual_s=record.duration_ns / 1e9,
         wall_s=wall_s,
         digest=record.digest,
-        outside=any(name in judges and name not in TRACED for name in found_by(record)),
+        outside=any(name in planned_checks and name not in TRACED for name in found_by(record)),
         interrupted=record.interrupted,
         kind=_kind(record),
         symptom=worst[1].kind if worst else "",
-        findings=how.findings,
-        doubt=next(iter(how.open_doubts), None),
-        otherwise=how.otherwise if has_only_signs else None,
+        findings=ending.findings,
+        doubt=next(iter(ending.open_doubts), None),
+        otherwise=ending.otherwise if has_only_signs else None,
         overloaded=was_overloaded(record.results),
         full_disk=str(record.folder) if FULL_DISK in record.missing else "",
     )
@@ -130,11 +131,13 @@ def _kind(record: RunRecord) -> str:
     finding of this check. For any other failure, it is the outcome.
     """
     if record.ending.beside and (own := leading_violation(record.ending.own, record.results)):
-        return f"{own[0].checker}: {own[1].kind}"  # The first violation may be of another finding.
-    certain = first_violation(record)
-    found = gravest(it for it in record.results if certain and it.checker == certain.checker)
+        result, anomaly = own  # The first violation may be of another finding.
+        return f"{result.checker}: {anomaly.kind}"
+    first = first_violation(record)
+    found = gravest(check for check in record.results if first and check.checker == first.checker)
     if found is not None:
-        return f"{found[0].checker}: {found[1].kind}"
+        result, anomaly = found
+        return f"{result.checker}: {anomaly.kind}"
     return "" if record.ending.exit_code is ExitCode.VALID else record.ending.word
 
 
@@ -152,9 +155,10 @@ def effective_faults(faults: Sequence[FaultRecord]) -> tuple[str, ...]:
 
 
 def scope_of(spec: RunSpec) -> object:
-    """Runs with the same scope share visits.
+    """Returns the key under which a suite adds up the visits of runs to fault points.
 
-    A search makes too many to share them with faults, and its states depend on the number of nodes.
+    A search of crash states has its own keys, because it makes far more visits than faults do, and
+    its states depend on the number of nodes.
     """
     return spec.target, len(spec.node_names) if mode_of(spec).restores_disks else None
 
@@ -174,9 +178,12 @@ def _visits(record: RunRecord) -> dict[str, Counter[str]]:
 
 
 def _figures(record: RunRecord) -> RunFigures:
+    """The run's figures without secrets, and with the versions of the tested programs only."""
     assert record.plan
-    own = versions()
-    programs = {name: number for name, number in record.plan.versions.items() if name not in own}
+    of_harness = versions()
+    programs = {
+        name: version for name, version in record.plan.versions.items() if name not in of_harness
+    }
     figures = replace(figures_of(record), versions=programs, kinds=kinds_of_call(record))
     if "rate" in record.plan.spec.given:
         figures = replace(figures, low_rate=next(low_rate(record), ""))
@@ -191,8 +198,9 @@ def first_sentences(record: RunRecord, finding: Finding) -> tuple[str, ...]:
     shown = leading_violation(finding, record.results)
     if not (record.plan and shown):
         return ()
-    tell = partial(evidence_of, record, shown[1], finding.harm)
-    lines = record.extras.attempt("evidence", tell, Evidence())
+    _, anomaly = shown
+    collect_evidence = partial(evidence_of, record, anomaly, finding.harm)
+    lines = record.extras.attempt("evidence", collect_evidence, Evidence())
     return public(tuple(filter(None, lines)), redactor_for(record.plan.spec, record.secrets))
 
 
@@ -236,7 +244,7 @@ class Job:
             return without_run(spec, error)
 
     def summary(self, spec: RunSpec, out: Path) -> RunSummary:
-        """Makes the run in ``out``."""
+        """Makes the run in ``out``, and returns its summary, also after an error of the run."""
         deadline = Deadline(self.until, self.parent)
         try:
             run = going_on(prepare(replace(spec, yes=self.yes)), self.accepted)
@@ -256,24 +264,27 @@ class Job:
         except Exception as raised:
             return without_run(spec, raised)
         wall_s = clock() - began
-        is_due = self.accepted.concerns(run.plan.spec) or record.ending.doubts
-        if is_due and not record.ending.findings:
+        needs_triage = self.accepted.concerns(run.plan.spec) or record.ending.doubts
+        if needs_triage and not record.ending.findings:
             record = store_findings(triage(record, self.accepted))
-        tried, how = summary_of(record, spec, wall_s), record.ending
+        tried = summary_of(record, spec, wall_s)
+        ending = record.ending
         if run.simulated and isinstance(run.target, HasLimits):
             tried = replace(tried, limits=run.target.limits)
-        if any(one.accepted for one in (*how.findings, *how.doubts)):  # type: ignore[attr-defined]
-            tried = replace(tried, judged=how)
+        if any(one.accepted for one in (*ending.findings, *ending.doubts)):  # type: ignore[attr-defined]
+            tried = replace(tried, judged=ending)
         if deadline.has_cut() and not run.simulated:
             tried = replace(tried, interrupted=tried.interrupted and not deadline.is_over())
             # A check may only have lacked its time. Any other doubt is a sign of a defect.
-            has_sign = any(doubt.kind is not Sign.NO_VERDICT for doubt in how.open_doubts)
-            if how.command_exit_code in _WITHOUT_VERDICT and not has_sign:
+            has_sign = any(doubt.kind is not Sign.NO_VERDICT for doubt in ending.open_doubts)
+            if ending.command_exit_code in _WITHOUT_VERDICT and not has_sign:
                 return replace(tried, cut=deadline.phase)
         return self.complete(record, tried)
 
     def _started(self, spec: RunSpec, deadline: Deadline, began: float, start_s: float) -> None:
-        start, mode = Start(spec.nodes, start_s), mode_of(spec)
+        """Reports how long the servers took to start, and limits a search to its share of time."""
+        start = Start(spec.nodes, start_s)
+        mode = mode_of(spec)
         if self.parent:
             self.parent.send(start)
         elif self.on_start:
@@ -349,7 +360,11 @@ class SuiteJob(Job):
         return tried
 
     def _without_writes(self, tried: RunSummary) -> RunSummary:
-        """The options may not fit the system. But if a repeat has writes, the system has failed."""
+        """Repeats a run in which no write succeeded, and returns the summary that counts.
+
+        If the repeat has no writes either, the options may not fit the system. If it has writes,
+        the first run is a sign of a defect. An overloaded run is not repeated.
+        """
         again = tried if tried.overloaded else Job.__call__(self, tried.spec)
         if again.exit_code is ExitCode.VIOLATION:
             return replace(again, before=tried.sentence)
@@ -388,16 +403,21 @@ class SuiteJob(Job):
         tally = next(iter(tallies_of(record.faults)), None)
         figures = _figures(record) if record.plan else None
         tried = replace(tried, diskless=diskless, checks=checks, tally=tally, figures=figures)
-        if {tried.exit_code, tried.otherwise} & {ExitCode.VALID, ExitCode.VIOLATION}:
+        has_verdict = {tried.exit_code, tried.otherwise} & {ExitCode.VALID, ExitCode.VIOLATION}
+        if has_verdict:
             tried = replace(tried, points=_visits(record))
         elif learnt := learnt_in(record):
             tried = replace(tried, points={CHECKLIST: learnt})
         if tried.exit_code is ExitCode.VALID:
-            kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
-            levels = (f" Isolation: {it}." for it in kept)
+            kept = (result for result in record.results if result.checker in ISOLATION_LEVELS)
+            levels = (f" Isolation: {result.reason}." for result in kept)
             if figures and figures.outages and not figures.simulated:
                 tried = replace(tried, packed=pack(record.folder))
             return replace(tried, sentence=tried.sentence + "".join(levels))
+        return self._with_failure(record, tried)
+
+    def _with_failure(self, record: RunRecord, tried: RunSummary) -> RunSummary:
+        """Adds the folder, the cause and the findings of a run that has not passed."""
         shape = "" if tried.is_accepted else self._needed_faults(record, tried)
         if not (record.ending.findings or record.ending.doubts):
             record = store_findings(triage(record))

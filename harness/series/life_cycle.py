@@ -94,7 +94,8 @@ def whole_suite(
     ``say`` prints lines. ``new_meter`` gets the number of runs, if it is known, and the end of the
     budget.
     """
-    began, out = time.time(), options.out
+    began = time.time()
+    out = options.out
     # All options are checked before anything starts.
     for name in (INDEX_FILE, JUNIT_FILE):
         require_replaceable(out / name, REPORT, OTHER_OUT)
@@ -112,35 +113,39 @@ def whole_suite(
                 confirm_all(specs, options.config, yes=options.yes)
             else:
                 number = _begin(results, options, made, explorer)
-            missing = sum(it.planned - it.done for it in results.combinations(number).values())
+            stored = results.combinations(number).values()
+            missing = sum(combination.planned - combination.done for combination in stored)
             if any(spec.is_remote for spec in specs):  # The user may have taken long to answer.
                 began = time.time()
-            budget = options.explorer_budget_s if explorer else options.budget
-            left = Budget() if budget is None else Budget(began + budget)
+            budget_s = options.explorer_budget_s if explorer else options.budget
+            budget = Budget() if budget_s is None else Budget(began + budget_s)
             total = None if explorer else missing
-            say(advice.heading(specs, total, budget, results.seeds(number).start))
+            say(advice.heading(specs, total, budget_s, results.seeds(number).start))
             outputs = SuiteOutputs(out, {*FAILS_A_SUITE, *options.fail_on}, say)
-            meter = new_meter(total, left.until)
+            meter = new_meter(total, budget.until)
             log = SuiteLog(results, number, out, options.keep, meter, accepted)
-            how, jobs = ExitCode.INTERRUPTED, options.jobs
+            jobs = options.jobs
+            runs_code = ExitCode.INTERRUPTED
             signals.enter_context(upon_ctrl_c(partial(outputs.publish_stored, number)))
             with suppress(KeyboardInterrupt):  # It must not cost the results.
                 with meter:
-                    how = run_suite(log, explorer, left, jobs, options.scheduler, options.fail_fast)
+                    runs_code = run_suite(
+                        log, explorer, budget, jobs, options.scheduler, options.fail_fast
+                    )
                 _note_pulled_images(results, number, specs)
-                if how is ExitCode.VALID and not log.full_disk:
+                if runs_code is ExitCode.VALID and not log.full_disk:
                     results.end(number)
                 if options.shrink and not log.full_disk:
-                    is_interrupted = how is ExitCode.INTERRUPTED
+                    is_interrupted = runs_code is ExitCode.INTERRUPTED
                     SmallRuns(results, number, out, accepted, jobs, say, is_interrupted).make()
             signals.enter_context(uninterrupted())
             found = _with_absent(results.suite(number), accepted)
         note_suite(found, out)
 
         def brief_with(full_disk: str) -> Brief:
-            ended = worst_exit([how, ExitCode.ENVIRONMENT]) if full_disk else how
+            ended = worst_exit([runs_code, ExitCode.ENVIRONMENT]) if full_disk else runs_code
             code = worst_exit([ended, of_suite(found, options.fail_on)])
-            needed_s = advice.needed_s(found, missing, budget)
+            needed_s = advice.needed_s(found, missing, budget_s)
             obstacle = advice.obstacle(found, out, ended, full_disk, needed_s)
             if code is ExitCode.VALID:  # More time would only bring more partitions.
                 obstacle = obstacle or few_faults
@@ -168,23 +173,29 @@ def _begin(
 def _resume(
     results: Results, options: SuiteOptions, accepted: Accepted
 ) -> tuple[int, list[RunSpec], Explorer | None]:
-    """The number of the last suite, the options of its runs, and what chooses further ones."""
+    """Reopens the last suite. Returns its number, the options of its runs, and its explorer.
+
+    Raises:
+        UsageError: there is no suite, or its stored runs no longer count.
+    """
     if (number := results.last()) is None:
         raise UsageError(f"{options.out}: There is no suite to continue.")
-    suite, explorer = results.suite(number), None
+    suite = results.suite(number)
+    explorer = None
     check_still_accepted(suite, accepted)
     if asked := results.explores(number):
         explorer = Explorer(asked, options.explorer_budget_s, accepted)
         for turn in results.turns(number):
             explorer.recall(turn)
     specs = specs_of(results.combinations(number).values(), explorer)
-    then = results.subject(number)
-    config = Path(then.config) if then and not options.names_config else options.config
+    stored = results.subject(number)
+    config = Path(stored.config) if stored and not options.names_config else options.config
     code = code_now(specs, config)
-    now = subject_of(code, config, options.typed)
-    check_unchanged(suite, then, now)
+    current = subject_of(code, config, options.typed)
+    check_unchanged(suite, stored, current)
     results.resume(number, tested_of(code, config))
-    results.set_subject(number, replace(then or now, code=now.code, images=now.images))
+    subject = replace(stored or current, code=current.code, images=current.images)
+    results.set_subject(number, subject)
     return number, specs, explorer
 
 
@@ -194,7 +205,10 @@ def _note_pulled_images(results: Results, number: int, specs: list[RunSpec]) -> 
 
 
 def _with_absent(found: Suite, accepted: Accepted) -> Suite:
-    """While a suite has other violations, these may have hidden an accepted finding."""
+    """Adds the accepted findings that no run has shown.
+
+    A suite with other violations gets none, because these may have hidden an accepted finding.
+    """
     if any(failure.finding for failure in found.failures):
         return found
     tested = [made.spec for made in found.combinations for _ in range(made.conclusive)]

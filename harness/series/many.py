@@ -75,6 +75,7 @@ class Many:
     full_disk: str = ""
 
     def _learn(self, run: RunSummary) -> bool:
+        """Collects and shows a run. Returns whether its violation ends the series."""
         run = run.without_accepted()
         is_enough = run.exit_code is ExitCode.VIOLATION and not run.spec.keep_going
         if not is_enough:
@@ -90,7 +91,8 @@ class Many:
 
     def run(self, first: PreparedRun, out: Path, jobs: int, say: Callable[[str], None]) -> None:
         """Makes the runs, which are like ``first``. Simulated ones leave no folder."""
-        began, spec = time.perf_counter(), first.plan.spec
+        began = time.perf_counter()
+        spec = first.plan.spec
         specs = takewhile(lambda _: not self.full_disk, self.specs)
         try:
             if first.simulated:
@@ -127,7 +129,8 @@ class Many:
             self.kept[failed.spec] = completed(record)
             if FULL_DISK in record.missing:
                 # The console has shown this sentence only for the first run.
-                self.full_disk = str(record.folder) if len(self.kept) > 1 else self.full_disk
+                if len(self.kept) > 1:
+                    self.full_disk = str(record.folder)
                 return
             if record.digest != failed.digest:
                 self.unrepeatable.append(failed.spec.seed)

@@ -21,7 +21,7 @@ def check_still_accepted(suite: Suite, accepted: Accepted) -> None:
 
 
 def check_unchanged(suite: Suite, then: Subject | None, now: Subject) -> None:
-    """Until a run has a verdict, the user may still correct the code.
+    """Checks that a suite still tests the same. The code may change until a run has a verdict.
 
     Raises:
         UsageError: the suite has other options, or verdicts about other code.

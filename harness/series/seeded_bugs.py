@@ -93,7 +93,8 @@ def score_cells(
     cells: Sequence[Cell], out: Path, jobs: int, progress: Progress, scored: Callable[[Score], None]
 ) -> None:
     """Checks all options, and makes the runs below ``out``. ``scored`` gets each complete cell."""
-    todo, runs = [*cells], list[RunSummary]()
+    todo = [*cells]
+    runs: list[RunSummary] = []
 
     def learn(run: RunSummary) -> None:
         cell = todo[0]
@@ -162,7 +163,8 @@ def cells(
             spec = replace(run.plan.spec, bugs=() if bug is None else (bug,))
             usual = WORKLOADS if mix.draws is Draws.NOTHING else (CHOSEN_BY_SEED,)
             for workload in workloads or usual:
-                turns = mix.workloads if workload == CHOSEN_BY_SEED else (workload,)
-                runs = islice(runs_of(spec, run.system, mix.draws, turns), seeds)
-                specs = (replace(one, nodes=mix.nodes or one.nodes) for one in runs)
-                yield Cell(Score(bug, spec.nemeses, workload, spec.runtime, (), name), tuple(specs))
+                alternating = mix.workloads if workload == CHOSEN_BY_SEED else (workload,)
+                drawn = islice(runs_of(spec, run.system, mix.draws, alternating), seeds)
+                specs = (replace(seeded, nodes=mix.nodes or seeded.nodes) for seeded in drawn)
+                row = Score(bug, spec.nemeses, workload, spec.runtime, tried=(), mix=name)
+                yield Cell(row, tuple(specs))

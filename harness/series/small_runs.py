@@ -56,7 +56,10 @@ class SmallRuns:
     is_interrupted: bool = False
 
     def make(self) -> None:
-        """Afterwards, the link ``latest`` names the reduced run that the summary shows first."""
+        """Reduces each finding, or else measures its rate.
+
+        Afterwards, the link ``latest`` names the reduced run that the summary shows first.
+        """
         suite = self.results.suite(self.suite)
         began = datetime.fromisoformat(suite.began)
         unreduced = defaultdict[RunSpec, list[tuple[SuiteFailure, RunRecord]]](list)
@@ -65,8 +68,9 @@ class SmallRuns:
             if is_done or not failure.finding:
                 continue
             if run := self._run_of(failure):
-                small = self._reduce(failure, *run, began)
-                small = public(small, redactor_for(failure.first.spec, run[0].secrets))
+                record, finding = run
+                small = self._reduce(failure, record, finding, began)
+                small = public(small, redactor_for(failure.first.spec, record.secrets))
                 self.results.add_small_run(self.suite, failure, small)
             elif failure.first.folder and not failure.first.beside:
                 record = load_run(self.out / failure.first.folder)
@@ -74,12 +78,16 @@ class SmallRuns:
                     unreduced[record.plan.spec].append((failure, record))
         for found in unreduced.values():
             self._measure(found)
-        reductions = (failure.reduction for failure in self.results.suite(self.suite).failures)
-        if folder := next((one.folder for one in reductions if one and one.folder), ""):
-            point_to_latest(self.out, self.out / folder)
+        for failure in self.results.suite(self.suite).failures:
+            if failure.reduction and failure.reduction.folder:
+                point_to_latest(self.out, self.out / failure.reduction.folder)
+                break
 
     def _run_of(self, failure: SuiteFailure) -> tuple[RunRecord, Finding] | None:
-        """A kept run with the finding. Steps explain most, and a search has reduced its own."""
+        """Returns a kept run to reduce, with its finding. None if the cause is already tested.
+
+        The run must fail by chance. Walks come first, because their steps explain most.
+        """
         if not failure.finding or failure.finding.is_tested:
             return None
         ids = {finding.id for finding in failure.shown}
@@ -100,8 +108,9 @@ class SmallRuns:
         is_slow = not plan.simulated and records[0].duration_ns > limit_s * SECOND / 2
         if self.is_interrupted or is_slow:
             return
+        first_failure, _ = found[0]
         self.say(
-            f"Repeating “{title(found[0][0])}”, so that `harness confirm` can test a fix. "
+            f"Repeating “{title(first_failure)}”, so that `harness confirm` can test a fix. "
             f"This takes up to {budget_words(ceil(limit_s))}, and Ctrl-C skips it."
         )
         try:
@@ -117,6 +126,7 @@ class SmallRuns:
     def _reduce(
         self, failure: SuiteFailure, run: RunRecord, finding: Finding, began: datetime
     ) -> SmallRun:
+        """Reduces a run. If that fails or is interrupted, the result has only the reason."""
         if self.is_interrupted or not (shown := leading_violation(finding, run.results)):
             return SmallRun(Reduction(INTERRUPTED))
         self.say(f"Reducing “{title(failure)}”. This takes up to a minute, and Ctrl-C skips it.")

@@ -12,7 +12,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import groupby, takewhile
+from itertools import groupby
 from operator import attrgetter
 from pathlib import Path
 
@@ -58,7 +58,8 @@ def checked(listed: Iterable[tuple[RunSpec, str]], *, elsewhere: bool) -> Iterat
             plan = prepare(asked.spec).plan
             spec = replace(plan.spec, seed=0, runtime=plan.runtime)
         except HarnessError as error:
-            if given.is_remote or not (elsewhere and isinstance(error, EnvironmentFailure)):
+            may_run_elsewhere = elsewhere and isinstance(error, EnvironmentFailure)
+            if given.is_remote or not may_run_elsewhere:
                 name = system_name(asked.spec)
                 named = replace(asked, spec=replace(asked.spec, target=name))
                 error.args = (f"{named}: {error}",)
@@ -81,15 +82,16 @@ def confirm_all(specs: Iterable[RunSpec], config: Path, *, yes: bool) -> None:
         UsageError: the user does not allow some runs.
     """
     groups: dict[object, tuple[RunSpec, OnOtherMachines, list[str]]] = {}
-    for spec in (it for it in specs if it.is_remote and not yes):
+    for spec in specs:
+        if not spec.is_remote or yes:
+            continue
         runtime = Hosting(spec).remote
         assert isinstance(runtime, OnOtherMachines)
-        groups.setdefault(scope(spec, runtime), (spec, runtime, []))[2].extend(
-            spec.nemeses + spec.lasting
-        )
+        _, _, faults = groups.setdefault(scope(spec, runtime), (spec, runtime, []))
+        faults.extend(spec.nemeses + spec.lasting)
     machines = attrgetter(*MACHINE_OPTIONS)
     listed = combinations(config) if groups and config.exists() else ()
-    allowed = {machines(it) for it, _ in listed if it.yes}
+    allowed = {machines(in_file) for in_file, _ in listed if in_file.yes}
     for spec, remote, faults in groups.values():
         confirm(replace(spec, yes=machines(spec) in allowed), remote, faults)
 
@@ -102,7 +104,9 @@ def _lacking(
     The order of the combinations differs for each seed. So if the time is too short, the missing
     runs do not always belong to the same combinations.
     """
-    for seed in takewhile(lambda _: any(map(fits, specs)), log.results.seeds(log.number)):
+    for seed in log.results.seeds(log.number):
+        if not any(map(fits, specs)):
+            return
         for spec in derive(seed, "order").sample(specs, len(specs)):
             if fits(spec) and not log.results.has(log.numbers[spec], seed):
                 yield replace(spec, seed=seed)
@@ -134,7 +138,7 @@ def run_suite(
         return spec.runtime not in simulators
 
     def run(specs: Sequence[RunSpec], part: Budget) -> bool:
-        """Returns whether a finding or a question has ended the suite."""
+        """Makes the runs of one kind. Returns whether a finding or a question ended the suite."""
 
         def fits(spec: RunSpec) -> bool:
             is_late = is_real(spec) and log.duration_s(spec) > part.left_s()
@@ -183,10 +187,10 @@ def run_suite(
         with reporting_full_disk(scratch):
             scratch.mkdir()
         simulators = {spec.runtime for spec in every if _has_own_time(spec, bool(scheduler))}
-        for specs, share in _turns(
-            every, lambda spec: (is_real(spec), _stays_here(spec, scheduler))
-        ):
-            if not log.full_disk and run(specs, budget.part(share)):
+        turns = _turns(every, lambda spec: (is_real(spec), _stays_here(spec, scheduler)))
+        for specs, share in turns:
+            has_ended_early = not log.full_disk and run(specs, budget.part(share))
+            if has_ended_early:
                 return ExitCode.UNKNOWN if explorer and log.has_question else ExitCode.VIOLATION
         has_used_budget = not log.full_disk
     except KeyboardInterrupt:
@@ -205,7 +209,10 @@ def run_suite(
 
 
 def _stays_here(spec: RunSpec, scheduler: str) -> bool:
-    """Two Dask workers must not inject faults into the same machines."""
+    """Whether this process makes a run on real nodes, and not a Dask worker.
+
+    Remote runs stay here, because two workers must not inject faults into the same machines.
+    """
     return spec.is_remote or not scheduler
 
 
@@ -218,13 +225,18 @@ def _turns(
     the last kind does not use goes to the others.
     """
     kinds = [[*runs] for _, runs in groupby(sorted(specs, key=kind_of), kind_of)]
-    for turns in (kinds, kinds[:-1]):
+    second_turns = kinds[:-1]
+    for turns in (kinds, second_turns):
         for index, runs in enumerate(turns):
-            yield runs, len(runs) / sum(map(len, turns[index:]))
+            remaining_runs = sum(map(len, turns[index:]))
+            yield runs, len(runs) / remaining_runs
 
 
 def _store_gaps(log: SuiteLog, explorer: Explorer, *, has_used_budget: bool) -> None:
-    """A suite that has ended early does not show that its budget was too short."""
+    """Stores what the suite has not tested, and the budget that its checklist needs.
+
+    A suite that has ended early names no budget, because its own may have been enough.
+    """
     results, number = log.results, log.number
     results.set_checklist(number, explorer.rows, explorer.needed_budget_s if has_used_budget else 0)
     untested = explorer.untested(results.suite(number), has_used_budget=has_used_budget)
@@ -232,7 +244,7 @@ def _store_gaps(log: SuiteLog, explorer: Explorer, *, has_used_budget: bool) -> 
 
 
 def _has_own_time(spec: RunSpec, elsewhere: bool) -> bool:
-    """Whether other runs cannot disturb a run."""
+    """Whether a run is simulated or emulated, so that other runs cannot disturb its timing."""
     try:
         return not spec.is_remote and (prepare(spec).simulated or spec.runtime == VM)
     except EnvironmentFailure:

@@ -39,9 +39,10 @@ def heading(specs: Sequence[RunSpec], runs: int | None, budget_s: float | None, 
 
 def needed_s(found: Suite, planned: int, budget_s: float | None) -> float:
     """About how long the ``planned`` runs take, at the pace of those that fitted in the budget."""
-    missing = [(one.planned - one.done, one.spec.time_limit_s) for one in suites.left(found)]
+    missing = [(left.planned - left.done, left.spec.time_limit_s) for left in suites.left(found)]
     if made := planned - sum(number for number, _ in missing):
         return SPARE * (budget_s or 0) * planned / made
+    # No run has ended, so there is no pace.
     slowest_s = sum(number * (load_s + OVERHEAD_S) for number, load_s in missing)
     return max(slowest_s or FULL_BUDGET_S, 2 * (budget_s or 0))
 

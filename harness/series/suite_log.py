@@ -137,6 +137,7 @@ class SuiteLog:
         self.visits[scope_of(spec)] = total
 
     def _learn_syncs(self, spec: RunSpec, findings: Iterable[Finding | None]) -> None:
+        """Notes and prints the missing syncs that are new, so that later runs simulate them."""
         known = self.syncs.get(spec.target, frozenset())
         found = {name for finding in findings if finding for name in fix_of(finding)}
         if new := sorted(found - known - self.accepted.added_syncs(spec)):
@@ -149,9 +150,9 @@ class SuiteLog:
         return spec.time_limit_s + median(self._extra_s or [0]) + AFTER_LOAD_S
 
     def add(self, run: RunSummary, combination: Combination) -> bool:
-        """Returns whether a run is a new failure.
+        """Stores and shows a run. Returns whether it is a new failure.
 
-        Stores it, unless the budget or a full disk cut it short. So ``--resume`` repeats such runs.
+        A run that the budget or a full disk cut short is not stored, so ``--resume`` repeats it.
         """
         self.note_full_disk(run.full_disk)
         if run.is_lost:
@@ -163,7 +164,8 @@ class SuiteLog:
         if combination.spec not in self.numbers:
             self.numbers[combination.spec] = self.results.add_combination(self.number, combination)
         number = self.numbers[combination.spec]
-        whole, run = run, self._without_accepted(run)
+        with_accepted = run
+        run = self._without_accepted(run)
         try:
             self.results.add(number, run, self._keep_folder(run, number))
         except DiskFull as error:
@@ -171,23 +173,20 @@ class SuiteLog:
             self._waiting.append((run, number))
         else:
             with suppress(DiskFull):  # The verdict does not need these folders.
-                self._keep_worst_outages(whole, number)
+                self._keep_worst_outages(with_accepted, number)
         for kind in run.points.keys() - {*OF_SERVERS}:
             self._count(run.spec, run.points[kind])
-        if family_of(whole.symptom) == Family.OUTAGE:
+        if family_of(with_accepted.symptom) == Family.OUTAGE:
             self.stuck.append(run.spec.target)
         self.shrunk[run.symptom] += bool(run.shape)
-        new = []
+        has_new_failure = False
         if run.exit_code is ExitCode.VIOLATION:
-            new = [one for one in run.unaccepted if self._is_new(run.spec.target, one)]
-            for finding in new:
-                self._read_failures()
-                words = f"{label(combination)}, seed {run.spec.seed}: {finding.witness.sentence}"
-                self.progress.log(public(words, redactor_for(run.spec)))
-        elif run.wall_s > (loaded_s := load_s(run.spec.time_limit_s, run.tally)) and not run.judged:
-            self._extra_s.append(run.wall_s - loaded_s)
+            has_new_failure = self._show_new_failures(run, combination)
+        else:
+            self._note_extra_time(run)
         self._learn_syncs(run.spec, run.findings)
-        if self.dead_ends.add(whole):
+        is_new_dead_end = self.dead_ends.add(with_accepted)
+        if is_new_dead_end:
             self.code = worst_exit([self.code, run.exit_code])
             self.say(f"{label(combination)} gets no more runs. {run.sentence}", run)
         self._words[run.word] += 1
@@ -197,10 +196,28 @@ class SuiteLog:
         if run.doubt and run.doubt.is_question and run.exit_code is ExitCode.UNKNOWN:
             self._ask(run.doubt, run)
         self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
+        return has_new_failure
+
+    def _show_new_failures(self, run: RunSummary, combination: Combination) -> bool:
+        """Prints each finding of a run that is a new failure. Returns whether there is one."""
+        new = [finding for finding in run.unaccepted if self._is_new(run.spec.target, finding)]
+        for finding in new:
+            self._read_failures()
+            words = f"{label(combination)}, seed {run.spec.seed}: {finding.witness.sentence}"
+            self.progress.log(public(words, redactor_for(run.spec)))
         return bool(new)
 
+    def _note_extra_time(self, run: RunSummary) -> None:
+        """Notes how much longer than its load a run took, for :meth:`duration_s`."""
+        loaded_s = load_s(run.spec.time_limit_s, run.tally)
+        if run.wall_s > loaded_s and not run.judged:
+            self._extra_s.append(run.wall_s - loaded_s)
+
     def _ask(self, doubt: Doubt, run: RunSummary) -> None:
-        """The other questions leave most steps possible, so the suite can still find violations."""
+        """Sets ``has_question`` for a question about failovers or copies. Prints any other once.
+
+        The other questions leave most steps possible, so the suite can still find violations.
+        """
         if doubt.kind in (Sign.NO_FAILOVER, Sign.FEW_COPIES):
             self.has_question = True
         elif doubt.kind not in self._asked:
@@ -212,7 +229,7 @@ class SuiteLog:
         return self.add(run, self.made[self.numbers[replace(run.spec, seed=0)]])
 
     def _is_new(self, system: str, finding: Finding) -> bool:
-        """Notes a finding, and says whether it is a further failure."""
+        """Notes a finding. Returns whether it raises the number of the system's failures."""
         seen = self._seen.setdefault(system, {})
         if gist(finding) in seen:
             return False
@@ -221,10 +238,15 @@ class SuiteLog:
         return len(each_id_once(group(seen.values()))) > before
 
     def _settle_copies(self) -> None:
-        """If a power loss at a write with too few copies has lost nothing, the count is wrong."""
+        """Drops the doubt about too few copies from stored runs, once a power loss has refuted it.
+
+        If a write with too few copies has survived a power loss, the count of copies was wrong.
+        """
         for number, run in [*self._short]:
-            specs = (replace(run.spec, nemeses=faults) for faults in ((), (COPY_SEARCH,)))
-            if any(self.visits.get(scope_of(one), Counter())[SURVIVED_SHORT] for one in specs):
+            ordinary = replace(run.spec, nemeses=())
+            search = replace(run.spec, nemeses=(COPY_SEARCH,))
+            visits = (self.visits.get(scope_of(spec), Counter()) for spec in (ordinary, search))
+            if any(counts[SURVIVED_SHORT] for counts in visits):
                 assert run.otherwise is not None
                 word = RunOutcome.of(run.otherwise).word
                 self.results.settle(number, run.spec.seed, word)
@@ -238,7 +260,10 @@ class SuiteLog:
         return [run for _, run in self._short]
 
     def _without_accepted(self, run: RunSummary) -> RunSummary:
-        """One folder is enough for an accepted finding."""
+        """Returns the run without its accepted findings.
+
+        It also loses its folder if it has only accepted findings that earlier runs have shown.
+        """
         ids = {finding.id for finding in run.accepted}
         is_repeated = run.is_accepted and ids <= self._shown
         self._shown |= ids
@@ -260,7 +285,7 @@ class SuiteLog:
         if not (self.keep and run.packed and figures and figures.outages) or figures.simulated:
             return
         worst = (row.run for row in self.results.outages(self.number) if row.run)
-        unkept = {(one.combination, one.seed) for one in worst if not one.folder}
+        unkept = {(stored.combination, stored.seed) for stored in worst if not stored.folder}
         if (number, run.spec.seed) in unkept:
             self.results.keep_for_outage(number, run.spec.seed, self._unpack(run, number))
         for folder in self.results.release_outdone(self.number):
@@ -269,11 +294,13 @@ class SuiteLog:
                 folder.parent.rmdir()
 
     def _unpack(self, run: RunSummary, number: int) -> Path:
+        """Writes the folder of a run, with the reports of the run and of its findings."""
         folder = self.results.place(number, run.spec)
         with reporting_full_disk(folder):
             unpack(run.packed, folder)
         # Reports contain the paths of their folders.
-        for name in dict.fromkeys(("", *(one.witness.folder for one in run.findings))):
+        subfolders = [finding.witness.folder for finding in run.findings]
+        for name in dict.fromkeys(["", *subfolders]):
             record = load_run(folder / name)
             reports.write_if_possible(record)
             if FULL_DISK in record.missing:

@@ -31,7 +31,7 @@ INDEX_FILE = "index.html"
 def index_of(out: Path, brief: Brief | None = None) -> index.Index:
     """Collects the data for the overview of a folder of runs. By default, reads its last suite."""
     under_way = [list_run(path.parent) for path in out.glob(f"{UNDER_WAY}/*/*/*/{PLAN}")]
-    runs = [it for it in under_way if it.word == "running"]
+    runs = [run for run in under_way if run.word == "running"]
     runs += list_runs(out, index.NEWEST)
     if brief is not None:
         return index.Index(runs, brief)
@@ -85,7 +85,9 @@ class SuiteOutputs:
         return unwritten
 
     def _write_files(self, brief: Brief) -> str:
-        out, junit = self.out, self.out / JUNIT_FILE
+        """Writes junit.xml and the index. Returns the path of a file that did not fit, if any."""
+        out = self.out
+        junit = out / JUNIT_FILE
         writers: dict[Path, Callable[[], object]] = {
             junit: lambda: replace_report(junit, sealed(suite_files.to_junit(brief, self.failing))),
             out / INDEX_FILE: lambda: write_index(out, brief),
@@ -103,10 +105,12 @@ class SuiteOutputs:
         return unwritten
 
     def _emit(self, brief: Brief) -> None:
-        """A job's log and summary only grow, so a later call adds only the new failures."""
+        """Writes a CI job's annotations and summary. A later call adds only the new failures."""
         found = brief.suite
-        new = [one for one in found.failures if _name(one) not in (self._emitted or ())]
-        if new or self._emitted is None:
+        is_first_call = self._emitted is None
+        emitted = self._emitted or set()
+        new = [failure for failure in found.failures if _name(failure) not in emitted]
+        if new or is_first_call:
             kept = [load_run(self.out / one.first.folder) for one in new if one.first.folder]
             head = suite_files.to_markdown(brief)
             emit(kept, sys.stdout, os.environ, head, suites.notices(found))

@@ -133,6 +133,7 @@ class _Guarded:
     _damage: str = ""
 
     def damage(self) -> str:
+        """Describes the servers' damage, or is empty. Makes the run without faults if it is due."""
         if self._is_due:
             run, record = self.run_calmly()
             if run.exit_code is ExitCode.USAGE:
@@ -153,7 +154,10 @@ class _Guarded:
 
 @dataclass(slots=True)
 class _Tickets:
-    """An executor takes only options. So their seed is the number of a file with the plan."""
+    """Hands plans to an executor, which takes only a :class:`RunSpec`.
+
+    Each plan goes into a numbered file, and the seed of its spec is the number of this file.
+    """
 
     experiment: Experiment
     scratch: Path
@@ -198,12 +202,12 @@ class _TrialJob(Job):
         is_cut = deadline.has_cut() or deadline.is_set()
         if not self.only_check:
             record = store_findings(triage(record, self.accepted))
-        how = record.ending
+        ending = record.ending
         return RunSummary(
             spec,
-            how.word,
-            how.exit_code,
-            how.sentence,
+            ending.word,
+            ending.exit_code,
+            ending.sentence,
             wall_s=time.monotonic() - began,
             interrupted=record.interrupted and not is_cut,
             cut=deadline.phase if is_cut else "",
@@ -211,6 +215,7 @@ class _TrialJob(Job):
         )
 
     def _run_plan(self, file: Path, deadline: Deadline) -> RunRecord:
+        """Runs the plan in ``file``. The run's folder goes below a folder of the file's name."""
         run = going_on(prepare_again(parse(file.read_bytes(), Plan, file.name)), self.accepted)
         if not run.simulated:  # The live check of a short run costs more than it saves.
             stop_s = run.stop_s if isinstance(run.target, HasTrace) else STOP_S

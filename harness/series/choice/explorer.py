@@ -119,10 +119,12 @@ class Explorer:
         self._progress = Progress(self.rows)
 
     def _allowed_rows(self) -> list[str]:
+        """The rows of the checklist that a walk can reach on this system, given its promises."""
         scenario = self._adapted(WALKS.scenarios[0])
         faults = "walk:network" if self._is_given_up(scenario) else str(scenario.faults)
         run = prepare(replace(self._load(scenario), nemeses=(faults,)))
-        ways = {*cast(tuple[str, ...], run.plan.schedule[0].fault.params["ways"])}
+        walk = run.plan.schedule[0].fault
+        ways = {*cast(tuple[str, ...], walk.params["ways"])}
         if any(service.trusted for service in self._space.services):
             ways.difference_update(NEED_DISKS, [EMPTY])
         allowed = allowed_rows(ways | questions_of(run.target), max(self._space.sizes))
@@ -154,8 +156,13 @@ class Explorer:
         return {*filter(None, self._feedback.broken_methods.values())}
 
     def choose(self, left_s: float = inf) -> Choice | None:
-        """The next run that can end within ``left_s``. Its scenario has then had its turn."""
-        groups = [*self._groups] if self._space.workloads and not self._awaits_result() else []
+        """Returns the next run that can end within ``left_s``, and counts its scenario's turn.
+
+        The suite's first run is chosen even if the time is too short.
+        """
+        if not self._space.workloads or self._awaits_result():
+            return None
+        groups = [*self._groups]
         turns = self._rotation.turns
         while groups:
             group = self._due(groups)
@@ -166,7 +173,8 @@ class Explorer:
             if self._owes_restart():
                 scenarios.insert(0, RESTART_ALL)
             for scenario in sorted(scenarios, key=lambda scenario: turns[scenario.name]):
-                spec = self._spec(scenario, left_s if any(turns.values()) else inf)
+                is_first_run = not any(turns.values())
+                spec = self._spec(scenario, inf if is_first_run else left_s)
                 if spec:
                     combination = _combination(spec)
                     self._rotation.count(scenario.name, combination.spec)
@@ -208,7 +216,8 @@ class Explorer:
         """Charges a run to a group. ``spec`` has the run's seed."""
         self._shares.begin(spec.seed, group, spec.time_limit_s)
         self._progress.running[spec.seed] = group
-        self._feedback.owes_milder_walk &= group != WALKS.name
+        if group == WALKS.name:
+            self._feedback.owes_milder_walk = False
 
     def learn_start(self, start: Start, left_s: float) -> str:
         """Learns from a run that still takes place. The first time, returns what to expect."""
@@ -230,7 +239,8 @@ class Explorer:
         is_wasted = mode_of(spec).restores_disks and turn.exit_code is ExitCode.INADEQUATE
         self._shares.end(spec.seed, turn.wall_s * LONGER_SEARCH if is_wasted else turn.wall_s)
         self._pace.learn(turn)
-        self._progress.ended[self._progress.running.pop(spec.seed)] += 1
+        group = self._progress.running.pop(spec.seed)
+        self._progress.ended[group] += 1
         self._progress.counts.update(turn.reached)
         has_verdict = turn.exit_code in (ExitCode.VALID, ExitCode.VIOLATION)
         self._has_stuck_walk |= turn.group == WALKS.name and not has_verdict
@@ -257,12 +267,26 @@ class Explorer:
             reached = {row: ROWS[row].usual for row in self._groups[choice.group].rows}
             turn = Turn(choice.group, choice.scenario, spec, ExitCode.VALID, wall_s)
             self.learn(replace(turn, reached=reached))
-            left_s, seed = left_s - wall_s, seed + 1
+            left_s -= wall_s
+            seed += 1
 
     def untested(self, suite: Suite, *, has_used_budget: bool = True) -> list[str]:
         """What would have been possible but has no conclusive run, and then the :attr:`hints`."""
-        space = self._space
         tested = [made.spec for made in suite.combinations if made.tested]
+        missed = self._missed_faults(suite)
+        choices = {**self._feedback.choices(), "workload": self._space.workloads}
+        for name, values in choices.items():
+            used = {getattr(spec, name) for spec in (*tested, self.usual.spec)}
+            unused = [f"{name}={value}" for value in values if value and value not in used]
+            missed = unused + missed
+        more = f"raise --budget to {budget_words(self.next_budget_s)} for more"
+        reason = more if has_used_budget else "the suite ended early"
+        late = [f"{', '.join(missed)}: {reason}"] if missed and tested else []
+        return public([*late, *self.hints], redactor_for(self.spec))
+
+    def _missed_faults(self, suite: Suite) -> list[str]:
+        """The built-in faults that the largest cluster could have had, but no run has tried."""
+        space = self._space
         largest = space.with_nodes(replace(self.spec, nodes=max(space.sizes)))
         # More time does not help a fault whose own run was inconclusive.
         tried = [made.spec.asked_nemeses for made in suite.combinations]
@@ -270,32 +294,26 @@ class Explorer:
         done.update(suite.covered.faults if suite.covered else ())
         faults = [name for name in BUILT_IN if space.chooses_faults and name not in done]
         faults = [name for name in faults if suits_services(name, largest, space.system)]
-        missed = [name for name in faults if self._is_possible(name, largest)]
-        for name, values in {**self._feedback.choices(), "workload": space.workloads}.items():
-            used = {getattr(spec, name) for spec in (*tested, self.usual.spec)}
-            missed[:0] = [f"{name}={value}" for value in values if value and value not in used]
-        more = f"raise --budget to {budget_words(self.next_budget_s)} for more"
-        more = more if has_used_budget else "the suite ended early"
-        late = [f"{', '.join(missed)}: {more}"] if missed and tested else []
-        return public([*late, *self.hints], redactor_for(self.spec))
+        return [name for name in faults if self._is_possible(name, largest)]
 
     def _adapted(self, scenario: Scenario) -> Scenario:
-        """The scenario that stands for one of the table on this system."""
+        """Returns a scenario of the table, or the variant that replaces it on this system now."""
         space = self._space
         if not space.chooses_faults:
             return scenario if self.spec.nemeses or scenario is STATES else QUIET
         # In a simulation, all faults come at once. Only the swarm can leave some out.
         if scenario.faults == "all" and (space.system.simulated or self._feedback.avoided):
             return replace(scenario, faults=None)
-        is_owed = scenario in WALKS.scenarios and self._feedback.owes_milder_walk
-        if scenario.milder and (is_owed or self._is_given_up(scenario)):
+        owes_milder_walk = scenario in WALKS.scenarios and self._feedback.owes_milder_walk
+        if scenario.milder and (owes_milder_walk or self._is_given_up(scenario)):
             milder = (replace(scenario, faults=faults, milder=()) for faults in scenario.milder)
             turns = self._rotation.turns
             return min(milder, key=lambda one: (self._is_given_up(one), turns[one.name]))
         return scenario
 
     def _is_given_up(self, scenario: Scenario) -> bool:
-        faults, nodes = scenario.faults or "", self._space.size_for(scenario.nodes)
+        faults = scenario.faults or ""
+        nodes = self._space.size_for(scenario.nodes)
         spec = replace(self.spec, nemeses=(faults,), nodes=nodes)
         return self._feedback.rules_out(faults, spec) or self._feedback.is_retired(spec)
 
@@ -315,17 +333,7 @@ class Explorer:
                 return None
         if "all" not in spec.nemeses and not can_plan(space.with_nodes(spec), spec.nemeses):
             return None
-        # A server that loses the files of its first start would fail every run with a power loss.
-        is_due = (
-            self._feedback.has_failed_with_faults and not self._rotation.turns[scenario.name] % 2
-        )
-        if self._feedback.spares_first_start:  # Searches still show whether it is fixed.
-            is_due = not mode_of(spec).restores_disks
-        if (
-            is_due
-            and spec.nemeses
-            and not (space.system.simulated or space.system.refusal("power"))
-        ):
+        if self._should_settle(scenario, spec):
             spec = unless_given(spec, settled=True)
         if space.chooses_faults and self._counts_with(scenario.counts_like, spec):
             spec = unless_given(spec, copies="on")
@@ -335,8 +343,26 @@ class Explorer:
             spec = unless_given(spec, sql_variety=(forms,))
         return spec
 
+    def _should_settle(self, scenario: Scenario, spec: RunSpec) -> bool:
+        """Whether the power losses of a run should spare the files of the first start.
+
+        A server that loses these files would fail every run with a power loss.
+        """
+        if self._feedback.spares_first_start:  # Searches still show whether it is fixed.
+            is_due = not mode_of(spec).restores_disks
+        else:
+            is_even_turn = self._rotation.turns[scenario.name] % 2 == 0
+            is_due = self._feedback.has_failed_with_faults and is_even_turn
+        if not (is_due and spec.nemeses):
+            return False
+        system = self._space.system
+        return not (system.simulated or system.refusal("power"))
+
     def _counts_with(self, fault: str, spec: RunSpec) -> bool:
-        """A count that is switched on is a promise, so the system must already owe the copies."""
+        """Whether the run would count copies if it had this fault, and the system promises them.
+
+        The promise is necessary, because switching the count on would otherwise add it.
+        """
         if not (fault and self._is_possible(fault, spec)):
             return False
         plan = prepare(replace(spec, nemeses=(fault,))).plan
@@ -352,27 +378,33 @@ class Explorer:
             sound = [name for name in workloads if name not in self._feedback.failing_at_once]
             workloads = sound or workloads
         spec = self._rotation.load(scenario, workloads)
-        length = scenario.lengths[self._rotation.turns[scenario.name] % len(scenario.lengths)]
         nodes = space.size_for(scenario.nodes)
-        if scenario.mode.tries_many_states:
-            length = max(length, LONGER_SEARCH ** self._feedback.thin_searches[nodes])
-        seconds = max(self._shortest_s(scenario), round(scenario.seconds * length * self._scale))
-        if scenario.mode.chooses_steps and not space.system.simulated:
-            usual_s = scenario.seconds * self._scale
-            seconds = max(seconds, round(self._pace.walk_s(nodes, usual_s)))
-        if scenario is STATES and self.spec.is_embedded and not self._rotation.runs:
-            seconds = max(seconds, floor(min(FIRST_SEARCH_S, self._budget_s / 2)))
+        seconds = self._load_s(scenario, nodes)
         application = space.system.application
+        works_in_background = application and application.rules
         return unless_given(
             replace(spec, nodes=nodes),
             time_limit_s=_with_filling(seconds, scenario, spec),
             intensity="normal" if self._feedback.is_slow else scenario.intensity,
-            rate=scenario.rate * BACKGROUND_RATE
-            if application and application.rules
-            else scenario.rate,
+            rate=scenario.rate * BACKGROUND_RATE if works_in_background else scenario.rate,
         )
 
+    def _load_s(self, scenario: Scenario, nodes: int) -> float:
+        """How long the load of a scenario's next run lasts, without the filling."""
+        turn = self._rotation.turns[scenario.name]
+        factor = scenario.lengths[turn % len(scenario.lengths)]
+        if scenario.mode.tries_many_states:
+            factor = max(factor, LONGER_SEARCH ** self._feedback.thin_searches[nodes])
+        seconds = max(self._shortest_s(scenario), round(scenario.seconds * factor * self._scale))
+        if scenario.mode.chooses_steps and not self._space.system.simulated:
+            usual_s = scenario.seconds * self._scale
+            seconds = max(seconds, round(self._pace.walk_s(nodes, usual_s)))
+        if scenario is STATES and self.spec.is_embedded and not self._rotation.runs:
+            seconds = max(seconds, floor(min(FIRST_SEARCH_S, self._budget_s / 2)))
+        return seconds
+
     def _shortest_s(self, scenario: Scenario) -> float:
+        """The shortest load with which a run of this scenario can get a verdict."""
         needed_s = max(SHORTEST_S, shortest_load_s(self.spec.nemeses))
         if scenario.mode.chooses_steps:
             needed_s = max(needed_s, self._pace.shortest_walk_s)
@@ -393,15 +425,18 @@ class Explorer:
         if self._space.chooses_faults and scenario.faults is not None:
             wanted = [*filter(None, scenario.faults.split(","))]
             faults = [fault for fault in wanted if self._is_possible(fault, spec)]
-            if faults[:1] != wanted[:1] or (scenario.wants == READS and spec.nodes == 1):
+            lacks_main_fault = faults[:1] != wanted[:1]
+            lacks_replicas = scenario.wants == READS and spec.nodes == 1
+            if lacks_main_fault or lacks_replicas:
                 return None
             if not (faults == ["all"] and "all" in spec.nemeses):  # Keep the user's all,disk.
                 spec = replace(spec, nemeses=tuple(faults))
             if self._feedback.is_retired(spec):
                 return None
-        if scenario.faults is None or self._rotation.uses(scenario, spec.workload) % 2:
-            return self._varied(spec, faults=scenario.faults is None and self._space.chooses_faults)
-        return spec
+        if scenario.faults is None:
+            return self._varied(spec, faults=self._space.chooses_faults)
+        is_odd_use = self._rotation.uses(scenario, spec.workload) % 2 == 1
+        return self._varied(spec, faults=False) if is_odd_use else spec
 
     def _varied(self, spec: RunSpec, *, faults: bool) -> RunSpec:
         """Lets the swarm choose the clients, the transactions and perhaps the faults."""
@@ -430,7 +465,8 @@ def _with_filling(seconds: float, scenario: Scenario, spec: RunSpec) -> float:
 
 def _combination(spec: RunSpec) -> Combination:
     """Checks a spec, and labels it with the chosen options that are not defaults."""
-    plan, usual = prepare(spec).plan, RunSpec(nodes=0)
+    plan = prepare(spec).plan
+    usual = RunSpec(nodes=0)  # No run has 0 nodes, so a chosen size is always shown.
     chosen = (name for name in _SHOWN if name not in spec.given)
     unusual = (name for name in chosen if getattr(spec, name) != getattr(usual, name))
     values = {name: getattr(spec, name) for name in unusual}

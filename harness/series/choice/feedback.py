@@ -30,6 +30,9 @@ from harness.series.choice.search_space import SearchSpace
 from harness.suite_results.accepted import AcceptedEntry
 from harness.suite_results.turns import Turn
 
+_ENOUGH_LOSSES = 2
+"""A system counts as never syncing after this number of runs with losses, if none has survived."""
+
 
 class Feedback:
     """Learns from turns. Removes the workloads, sizes and levels that cannot run from ``space``.
@@ -52,7 +55,8 @@ class Feedback:
         self.failing_at_once: set[str] = set()
         self.failed_levels: set[str] = set()
         self.thin_searches: Counter[int] = Counter()
-        self.has_failed_with_faults = self.owes_milder_walk = False
+        self.has_failed_with_faults = False
+        self.owes_milder_walk = False
         self.broken_methods: dict[str, str] = {}
         self._space = space
         self._hints = [*space.hints()]
@@ -90,9 +94,9 @@ class Feedback:
     @property
     def is_slow(self) -> bool:
         """Whether ``brutal`` has cost a verdict, unless more time has not helped either."""
-        return any(
-            (scenario, False) not in self._inconclusive for scenario, _ in self._inconclusive
-        )
+        hurried = {scenario for scenario, is_hurried in self._inconclusive if is_hurried}
+        unhurried = {scenario for scenario, is_hurried in self._inconclusive if not is_hurried}
+        return bool(hurried - unhurried)
 
     def choices(self) -> dict[str, list[Any]]:
         """The levels and sizes that are left, by their option."""
@@ -103,7 +107,7 @@ class Feedback:
         return faults_of(spec) in self._retirement.reasons
 
     def rules_out(self, fault: str, spec: RunSpec) -> bool:
-        """Whether a fault would find no files, or lose unsynced data again."""
+        """Whether a fault would find no files, or only show a known loss or an accepted finding."""
         if self._is_diskless and needs_files(fault):
             return True
         if mode_of(replace(spec, nemeses=(fault,))).tries_many_states:
@@ -124,7 +128,7 @@ class Feedback:
         return "power" in self.avoided and self.avoided <= {"power", "crash", "disk"}
 
     def learn(self, turn: Turn, usual: RunSpec) -> bool:
-        """Returns False if the run only showed that a choice does not fit.
+        """Learns from a run. Returns False if it only showed that a choice does not fit.
 
         ``usual`` has the default size and level.
         """
@@ -148,10 +152,12 @@ class Feedback:
             is_hurried = spec.intensity == "brutal" and "intensity" not in spec.given
             self._inconclusive.add((turn.theme, is_hurried))
         if mode_of(spec).tries_many_states:
-            self.thin_searches[spec.nodes] += is_inconclusive or 0 < turn.states < FEWEST_STATES
+            is_thin = is_inconclusive or 0 < turn.states < FEWEST_STATES
+            self.thin_searches[spec.nodes] += int(is_thin)
         return self._learn_start(turn, usual)
 
     def _learn_walk(self, turn: Turn, tally: Tally) -> None:
+        """Notes which of the operator's methods have failed or worked, and slow elections."""
         for name, error in tally.broken_methods.items():
             self.broken_methods.setdefault(name, broken_method(name, error))
         for name in turn.reached:
@@ -162,6 +168,7 @@ class Feedback:
         self._of_walks["more hops"] = self._of_walks.get("more hops") or slow_elections(tally)
 
     def _learn_violation(self, turn: Turn, level: str) -> None:
+        """Notes the level, workload or fault of a violation, so that it hides no other one."""
         spec = turn.spec
         is_sql = self._space.system.client is ClientKind.SQL
         is_anomaly = is_sql and not {*turn.found_by}.isdisjoint(ISOLATION_LEVELS)
@@ -174,16 +181,21 @@ class Feedback:
             self.owes_milder_walk = True
 
     def _learn_syncs(self, turn: Turn) -> None:
-        """One run may have met a rare missing sync, and further ones may find others."""
+        """Gives up power losses if the system never syncs, or has lost data in several runs.
+
+        One run is not enough, because it may have met a rare missing sync.
+        """
         if "power" in turn.faults and turn.exit_code is ExitCode.VALID:
-            self._power_losses = -inf
+            self._power_losses = -inf  # The system can survive one, so the count never suffices.
         if turn.causes[0] == NOT_ON_DISK and any(map(loses_unsynced, turn.faults)):
             self._power_losses += 1
-        if (NEVER_SYNCS in turn.causes or self._power_losses >= 2) and not self._never_syncs:
+        always_loses = NEVER_SYNCS in turn.causes or self._power_losses >= _ENOUGH_LOSSES
+        if always_loses and not self._never_syncs:
             self._never_syncs = True
             self._hints.insert(0, "further power losses: they would only lose unsynced data again")
 
     def _learn_disk(self, turn: Turn) -> None:
+        """Gives up the faults of files, with a hint, once a run shows that there are no files."""
         spec = turn.spec
         if not turn.diskless or self._is_diskless:
             return
@@ -199,22 +211,27 @@ class Feedback:
         self._hints.insert(0, f"what power, crash and disk do to files: {advice}")
 
     def _learn_start(self, turn: Turn, usual: RunSpec) -> bool:
+        """Removes the choices that cannot run. Returns False if the size or level was to blame."""
         spec = turn.spec
-        if turn.operations or not turn.is_error:
+        has_worked = turn.operations or not turn.is_error
+        if has_worked:
             self._worked |= {spec.nodes, spec.isolation, spec.workload}
-        elif self._give_up(turn, usual):
-            return False
-        elif not self._worked:
-            self._space.workloads.clear()  # The system does not start, so more runs would not help.
+        else:
+            has_given_up = self._give_up(turn, usual)
+            if has_given_up:
+                return False
+            if not self._worked:  # The system does not start, so more runs would not help.
+                self._space.workloads.clear()
         if turn.exit_code is ExitCode.USAGE and spec.workload in self._space.workloads:
             self._space.workloads.remove(spec.workload)  # The client has a mistake.
         return True
 
     def _give_up(self, turn: Turn, usual: RunSpec) -> bool:
-        """Stops choosing an unusual size or level that has never worked, if the run has one."""
+        """Drops a run's unusual size or level that has never worked. Returns whether it has one."""
         for name, values in self.choices().items():
             value = getattr(turn.spec, name)
-            if value != getattr(usual, name) and value not in self._worked and values[0]:
+            is_unusual = value != getattr(usual, name)
+            if is_unusual and value not in self._worked and values[0]:
                 if value in values:
                     values.remove(value)
                     self._hints.append(f"{FLAGS[name]} {value}: {turn.sentence}")

@@ -49,6 +49,7 @@ class Pace:
         return Start(nodes, known.get(nodes, max(known.values(), default=0.0)))
 
     def learn(self, turn: Turn) -> None:
+        """Notes the overhead of a run that has ended, and how long the opening of its walk took."""
         if mode_of(turn.spec).restores_disks and self.start(turn.spec.nodes).is_slow:
             return  # Its many restarts say nothing about other runs.
         overhead_s = turn.wall_s - load_s(turn.spec.time_limit_s, turn.tally)
@@ -87,16 +88,17 @@ class Pace:
 
     def outlook(self, nodes: int, left_s: float, *, has_rows: bool) -> str:
         """What the rest of the budget allows after the first start. Empty if it was fast."""
-        start, needed_s = self.start(nodes), self._for_needed_rows_s(nodes) if has_rows else 0.0
-        if not start.is_slow or (
-            start.seconds < NOTABLE_SHARE * self._budget_s and needed_s <= self._budget_s
-        ):
+        start = self.start(nodes)
+        needed_s = self._for_needed_rows_s(nodes) if has_rows else 0.0
+        is_enough = needed_s <= self._budget_s
+        is_negligible = start.seconds < NOTABLE_SHARE * self._budget_s
+        if not start.is_slow or (is_negligible and is_enough):
             return ""
         starts = counted(int(max(0, left_s) / start.seconds), "more start")
         words = f"The servers took {start.seconds:.0f} s to start, so the budget allows {starts}."
         if not has_rows:
             return words
-        if needed_s <= self._budget_s:
+        if is_enough:
             return f"{words} That should reach the needed checklist items."
         return (
             f"{words} That may not reach the needed checklist items. For them, pass "
@@ -105,7 +107,12 @@ class Pace:
 
     def needed_budget_s(self, nodes: int, recovery_s: float) -> float:
         """The time for ``crash:copies`` and a walk. Unmeasured failovers count with their limit."""
-        if (named_s := self._for_needed_rows_s(nodes)) > self._budget_s:
-            return max(named_s, 3 * self.overhead_s(nodes) + 2 * max(self._openings_s, default=0))
-        opening_s = max(self._openings_s, default=nodes * recovery_s)
-        return max(2 * self._budget_s, 3 * self.overhead_s(nodes) + 2 * opening_s)
+        for_starts_s = self._for_needed_rows_s(nodes)
+        if for_starts_s > self._budget_s:
+            least_s = for_starts_s
+            opening_s = max(self._openings_s, default=0)
+        else:
+            least_s = 2 * self._budget_s
+            opening_s = max(self._openings_s, default=nodes * recovery_s)
+        runs_s = 3 * self.overhead_s(nodes) + 2 * opening_s
+        return max(least_s, runs_s)

@@ -39,19 +39,21 @@ class Retirement:
         self._latest = defaultdict[str, deque[Turn]](lambda: deque(maxlen=ENOUGH))
 
     def learn(self, turn: Turn) -> None:
-        """Applies the rule to the faults of a run."""
+        """Retires the faults of a run if their latest runs have brought nothing new."""
         choice = faults_of(turn.spec)
         latest = self._latest[choice]
         latest.append(turn)
-        codes = {one.exit_code for one in latest}
-        if {*turn.spec.nemeses} <= {"upgrade"}:
+        codes = {recent.exit_code for recent in latest}
+        has_chosen_faults = any(name != "upgrade" for name in turn.spec.nemeses)
+        if not has_chosen_faults:
             return
         # Later walks avoid the power loss that has preceded a failure, so they may get further.
-        if avoided := {name for name in turn.reached if name.startswith(FAILED_IN)} - self._avoided:
-            self._avoided |= avoided
+        failed_in = {name for name in turn.reached if name.startswith(FAILED_IN)}
+        if newly_avoided := failed_in - self._avoided:
+            self._avoided |= newly_avoided
             if len(self._avoided) < ENOUGH:
                 latest.clear()
-        accepted = sum(one.is_accepted for one in [*latest][-ENOUGH_ACCEPTED:])
+        accepted = sum(recent.is_accepted for recent in [*latest][-ENOUGH_ACCEPTED:])
         if accepted == ENOUGH_ACCEPTED and not mode_of(turn.spec).restores_disks:
             self.reasons.setdefault(choice, f"{accepted} runs in a row had only accepted findings")
         if len(latest) < ENOUGH:

@@ -72,7 +72,7 @@ class Rotation:
         return min(groups, key=lambda name: self._uses[_sql_context(spec), (name,)])
 
     def _workload(self, scenario: Scenario, workloads: Sequence[str]) -> str:
-        """A scenario gets one of the workloads that it wants in two of three turns.
+        """Returns the least used workload. In most turns, it is one that the scenario wants.
 
         A walk gets transactions last. They often run at the leader, and hide a node's own copy.
         Lists and registers alternate, because only registers are overwritten and deleted.
@@ -81,25 +81,28 @@ class Rotation:
         if wants == LOSSES and not {*wants} & {*workloads}:
             wants = READS  # The final reads of registers still show more losses than a watch.
         turn = self.turns[scenario.name]
-        wanted = [name for name in workloads if name in wants and turn % 3 < 2]
         if scenario.mode.chooses_steps:
-            wants = READS if turn % 2 and {*READS} & {*workloads} else wants
-            wanted = [name for name in workloads if name in wants and turn % 6 != 4]
+            if turn % 2 == 1 and {*READS} & {*workloads}:
+                wants = READS
+            is_free_turn = turn % 6 == 4
+            wanted = [name for name in workloads if name in wants and not is_free_turn]
             wanted = [name for name in wanted if name in PLAIN_LOSSES] or wanted
+        else:
+            is_free_turn = turn % 3 == 2
+            wanted = [name for name in workloads if name in wants and not is_free_turn]
 
         def use(name: str) -> tuple[float, float, bool]:
-            own = self.uses(scenario, name) / WEIGHTS.get(name, 1)
-            return (
-                own,
-                self._weighted_use(name),
-                scenario.mode.chooses_steps and name in TRANSACTION_MODELS,
-            )
+            in_scenario = self.uses(scenario, name) / WEIGHTS.get(name, 1)
+            in_suite = self._weighted_use(name)
+            comes_last = scenario.mode.chooses_steps and name in TRANSACTION_MODELS
+            return in_scenario, in_suite, comes_last
 
         return min(wanted or workloads, key=use)
 
     def _large_workload(self, workloads: Sequence[str]) -> str | None:
-        """The workloads take turns at large data, because a system stores each in another way.
+        """Returns the workload whose turn at large data it is, or None if none can have it.
 
+        The workloads take turns, because a system stores each in another way.
         Registers come first if the client can delete, because no other workload deletes. Their old
         keys are seldom overwritten, so they show losses too.
         """
@@ -114,9 +117,10 @@ class Rotation:
         return self._uses["any", workload] / WEIGHTS.get(workload, 1)
 
     def _level(self, workload: str) -> str:
-        """Lists get the weakest level first.
+        """Returns the isolation level that a workload has had least.
 
-        At read committed, only they show a conditional write that is not atomic.
+        Lists get the weakest level first, because at read committed only they show a conditional
+        write that is not atomic.
         """
         levels = self._space.levels
         has_faults = bool(self._space.spec.nemeses) and not self._space.chooses_faults
@@ -124,8 +128,9 @@ class Rotation:
         def use(level: str) -> tuple[float, bool, int]:
             weight = DEFAULT_LEVEL_WEIGHT if level == levels[0] else 1
             is_urgent = workload == LIST_APPEND and level == levels[-1]
-            own = self._uses[workload, level, has_faults] / weight
-            return own, not is_urgent, self._uses["any", level, has_faults]
+            with_workload = self._uses[workload, level, has_faults] / weight
+            in_suite = self._uses["any", level, has_faults]
+            return with_workload, not is_urgent, in_suite
 
         return min(levels, key=use)
 

@@ -253,12 +253,12 @@ def groups_for(space: SearchSpace, budget_s: float) -> list[Group]:
         ]
     else:
         is_simple = space.sizes == [1] and not has_levels
-        groups = [
+        states = Group("states", (36 if is_simple else 12) * (1 + transactions), (STATES,))
+        others = [
             Group("themes", 50 if space.has_cluster else 0, SCENARIOS),
             Group("services", 50 if space.services else 0, SERVICE_SCENARIOS),
             Group("transactions", 50 * transactions, (TRANSACTIONS,)),
-            Group("states", (36 if is_simple else 12) * (1 + transactions), (STATES,)),
         ]
-        if space.spec.is_embedded:  # Only a search tests causes, so even a short suite needs one.
-            groups.insert(0, groups.pop())
+        # Only a search tests causes, so even the short suite of a library needs one.
+        groups = [states, *others] if space.spec.is_embedded else [*others, states]
     return [group for group in groups if group.weight and budget_s >= group.least_budget_s]

@@ -62,9 +62,10 @@ def unless_given(spec: RunSpec, **values: Any) -> RunSpec:
 
 def has_fixed_nodes(spec: RunSpec, system: System) -> bool:
     """Whether the user or the system decides the number of nodes."""
-    is_given = "nodes" in spec.given or spec.is_embedded or len(spec.election_timeout_ms) > 2
-    is_given = is_given or bool(spec.services)
-    return is_given or system.finds_nodes or system.servers.outlive_run or spec.is_remote
+    has_timeout_per_node = len(spec.election_timeout_ms) > 2  # Two values are a range.
+    if "nodes" in spec.given or spec.is_embedded or has_timeout_per_node or spec.services:
+        return True
+    return system.finds_nodes or system.servers.outlive_run or spec.is_remote
 
 
 def stands_alone(spec: RunSpec, system: System) -> bool:
@@ -80,10 +81,10 @@ def fits_client(workload: str, system: System) -> bool:
             return workload in TRANSACTION_MODELS
         case ClientKind.CLASS if workload == CLOSED_PREDICATE:  # No other workload has this step.
             return mentions_step(cast(type, system.caller), SELECT)
-        case ClientKind.CLASS:  # A listener may promise only the latest value.
-            return (
-                hasattr(system.caller, "watch") if workload == "watch" else workload not in STRICTER
-            )
+        case ClientKind.CLASS if workload == "watch":  # A listener may give only the latest value.
+            return hasattr(system.caller, "watch")
+        case ClientKind.CLASS:
+            return workload not in STRICTER
     return system.client is ClientKind.BUILT_IN  # A program does not list its functions.
 
 
@@ -155,7 +156,10 @@ class SearchSpace:
         return not system.servers.outlive_run and (has_payloads or system.client is ClientKind.SQL)
 
     def _levels(self) -> list[str]:
-        """Leaves out a repeatable read that is not snapshot isolation, as vendors dispute it."""
+        """The isolation levels to test: the default, snapshot isolation and read committed.
+
+        A repeatable read that is not snapshot isolation is left out, because vendors dispute it.
+        """
         spec = self.spec
         is_open = not {"isolation", "promise"} & {*spec.given}
         if not (spec.sql and is_open and self.workloads[0] in TRANSACTION_MODELS):
@@ -164,20 +168,25 @@ class SearchSpace:
         found = [dialect.default_level]
         for promise in (SNAPSHOT_ISOLATION, READ_COMMITTED):
             if promise != dialect.promise(dialect.default_level):
-                found += [it for it in dialect.levels if dialect.promise(it) == promise][:1]
+                fitting = [level for level in dialect.levels if dialect.promise(level) == promise]
+                found += fitting[:1]
         return found
 
     def _sizes(self) -> list[int]:
+        """The numbers of nodes to test: a fixed one, or those that allow the named faults."""
         spec, system = self.spec, self.system
         if has_fixed_nodes(spec, system):
             return [len(self._found.node_names)]
-        named = tuple(it for it in spec.nemeses if it != "all" and "nemeses" in spec.given)
-        enough = [it for it in SIZES if can_plan(replace(spec, nodes=it), named)]
-        return [1] if stands_alone(spec, system) else enough or [spec.nodes]
+        named = tuple(name for name in spec.nemeses if name != "all" and "nemeses" in spec.given)
+        enough = [size for size in SIZES if can_plan(replace(spec, nodes=size), named)]
+        if stands_alone(spec, system):
+            return [1]
+        return enough or [spec.nodes]
 
     def hints(self) -> Iterator[str]:
         """Yields what cannot be tested, each with what it needs."""
-        system, needs = self.system, defaultdict[str, list[str]](list)
+        system = self.system
+        needs = defaultdict[str, list[str]](list)
         if stands_alone(self.spec, system):
             needs["put {peers:PORT} in the command, or pass --nodes"].append("more nodes")
         if not self.chooses_faults and not system.refusal("kill"):
@@ -185,21 +194,28 @@ class SearchSpace:
         elif system.refusal("kill"):
             needs["they need servers from --server or --compose"].append("faults")
         else:
-            largest = replace(system.spec, nodes=max(self.sizes))
-            is_store = isinstance(system.target, HasLeader) or self.spec.embedded
-            unfit = {*_OPTIONAL, *(() if is_store else _OF_STORES)}
-            for name in sorted(plugins.found("nemeses").keys() - unfit):
-                nemesis = plugins.nemesis(name)
-                fits = NemesisTraits.of(nemesis).least_nodes <= largest.nodes
-                fits &= not (system.application and isinstance(nemesis, Steering))
-                fits &= suits_services(name, self._found, system)
-                if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
-                    needs[why].append(name)
+            for name, need in self._refused_faults():
+                needs[need].append(name)
         for name, need in self._other_workloads():
             needs[need].append(name)
         yield from (f"{', '.join(names)}: {need}" for need, names in needs.items())
 
+    def _refused_faults(self) -> Iterator[tuple[str, str]]:
+        """Yields each fault that would suit the system but is refused, with the reason."""
+        system = self.system
+        largest = replace(system.spec, nodes=max(self.sizes))
+        is_store = isinstance(system.target, HasLeader) or self.spec.embedded
+        without_advice = {*_OPTIONAL, *(() if is_store else _OF_STORES)}
+        for name in sorted(plugins.found("nemeses").keys() - without_advice):
+            nemesis = plugins.nemesis(name)
+            fits = NemesisTraits.of(nemesis).least_nodes <= largest.nodes
+            fits &= not (system.application and isinstance(nemesis, Steering))
+            fits &= suits_services(name, self._found, system)
+            if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
+                yield name, why
+
     def _other_workloads(self) -> Iterator[tuple[str, str]]:
+        """Yields each workload that the user could add, with what the user has to do for it."""
         system = self.system
         if "workload" in self.spec.given:
             return
@@ -210,11 +226,17 @@ class SearchSpace:
         for name, (weaker, condition) in STRICTER.items():
             if weaker in self.workloads and name not in self.workloads:
                 yield f"workload {name}", f"name it if {condition}"
-        for name in (it for it in WEIGHTS if it not in (*self.workloads, *STRICTER)):
+        for name, weight in WEIGHTS.items():
+            if name in self.workloads or name in STRICTER:
+                continue
             kind = plugins.workload(name)
             functions = kind.functions - {*WorkloadTraits.of(kind).optional, "listen"}
-            needed = [*map(method_names, sorted(functions))]
-            lacking = [it[0] for it in needed if not any(hasattr(system.caller, m) for m in it)]
-            is_related = any(hasattr(system.caller, m) for names in needed for m in names)
-            if lacking and is_related and WEIGHTS[name] == max(WEIGHTS.values()):
+            lacking = [
+                spellings[0]
+                for spellings in map(method_names, sorted(functions))
+                if not any(hasattr(system.caller, method) for method in spellings)
+            ]
+            has_some_methods = len(lacking) < len(functions)
+            is_important = weight == max(WEIGHTS.values())
+            if lacking and has_some_methods and is_important:
                 yield f"workload {name}", f"give the client {'() and '.join(lacking)}()"

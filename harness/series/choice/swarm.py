@@ -85,13 +85,16 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     """
     rng = derive(spec.seed, "swarm")
     # Every value is always drawn, so that one choice cannot change the next.
-    nodes, concurrency = rng.choice(fitting_sizes(NODES, spec, system)), rng.choice(CONCURRENCY)
-    rate, election, workload = rng.choice(RATES), rng.choice(ELECTIONS), rng.choice(WORKLOADS)
-    workload = _workload(spec, workload, system)
+    nodes = rng.choice(fitting_sizes(NODES, spec, system))
+    concurrency = rng.choice(CONCURRENCY)
+    rate = rng.choice(RATES)
+    election = rng.choice(ELECTIONS)
+    workload = _workload(spec, rng.choice(WORKLOADS), system)
     intensity = rng.choice(INTENSITIES)
     burst = derive(spec.seed, "swarm/burst").choice(BURSTS)
     if derive(spec.seed, "swarm/closed").random() < CLOSED:
-        rate, concurrency = 0.0, min(CONCURRENCY)
+        rate = 0.0
+        concurrency = min(CONCURRENCY)
     share = rng.choice(SHARES)
     if nemeses and spec.services:
         unfit = [name for name in spec.optional if not suits_services(name, spec, system)]
@@ -100,7 +103,8 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     if not kept and spec.nemeses:
         kept = (rng.choice(spec.nemeses),)
     if not nemeses:
-        kept, intensity = spec.nemeses, spec.intensity
+        kept = spec.nemeses
+        intensity = spec.intensity
     options = tuple(_options(spec, system.target))
     if spec.workload in TRANSACTION_MODELS:
         spec = unless_given(spec, **_shape(spec))
@@ -117,14 +121,19 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
 
 
 def _workload(spec: RunSpec, drawn: str, system: System) -> str:
+    """Returns the drawn workload, sometimes a stream, or a substitute that the system can run."""
     if spec.workload not in WORKLOADS:
         return spec.workload
     possible = [name for name in system.workloads(spec.promise) if fits_client(name, system)]
     if drawn in STRICTER and drawn not in possible:
-        drawn = STRICTER[drawn][0]
-    usual, streams = ([it for it in some if it in possible] for some in (WORKLOADS, STREAMS))
-    if streams and (one := derive(spec.seed, "swarm/streams").choice(usual + streams)) in streams:
-        return one
+        weaker, _ = STRICTER[drawn]
+        drawn = weaker
+    usual = [name for name in WORKLOADS if name in possible]
+    streams = [name for name in STREAMS if name in possible]
+    if streams:
+        second_draw = derive(spec.seed, "swarm/streams").choice(usual + streams)
+        if second_draw in streams:
+            return second_draw
     if drawn in possible:
         return drawn
     return derive(spec.seed, "swarm/workload").choice(usual or [spec.workload])
@@ -144,6 +153,7 @@ def _options(spec: RunSpec, target: object) -> Iterator[str]:
     given = {option.partition("=")[0] for option in spec.options}
     for name, values in target.choices.items():
         # Each option has its own random stream, so that a new option cannot change the others.
-        drawn = derive(spec.seed, f"swarm/{name}").choice((values[0], *values))
-        if name in target.harmless and name not in given and drawn != values[0]:
+        default = values[0]
+        drawn = derive(spec.seed, f"swarm/{name}").choice((default, *values))
+        if name in target.harmless and name not in given and drawn != default:
             yield f"{name}={drawn}"

@@ -26,7 +26,7 @@ class TimeShares:
         self._ended_limits_s += time_limit_s
 
     def due(self, groups: Sequence[str]) -> str:
-        """Which of these groups goes next. They divide the shares of all others among them."""
+        """Returns the group that is furthest behind its share of the time that ``groups`` used."""
         used_s = self._used_s.copy()
         # Set-ups make real runs longer than their limits, and simulated runs are much shorter.
         pace = sum(used_s.values()) / self._ended_limits_s if any(used_s.values()) else 1.0

@@ -47,7 +47,8 @@ class DaskExecutor:
     """
 
     def __init__(self, address: str, job: SuiteJob) -> None:
-        self._address, self._job = address, job
+        self._address = address
+        self._job = job
         self._client = connected(address)
         self._waiting = deque[RunSpec]()
         self._sent: dict[Future[list[RunSummary]], Sequence[RunSpec]] = {}
@@ -76,9 +77,11 @@ class DaskExecutor:
         self._sent[pool.submit(on_worker, self._job, specs)] = specs
 
     def ended(self) -> Iterator[RunSummary]:
-        while (specs := self._waiting) and self._room() > 0:
-            size = 1 if specs[0].runtime == VM else min(TOGETHER, len(specs))
-            self._send(*(specs.popleft() for _ in range(size)))
+        """Sends the waiting runs in batches, and yields the results that arrive within a moment."""
+        while self._waiting and self._room() > 0:
+            size = 1 if self._waiting[0].runtime == VM else min(TOGETHER, len(self._waiting))
+            batch = [self._waiting.popleft() for _ in range(size)]
+            self._send(*batch)
         try:
             for future in wait(self._sent, POLL_S, FIRST_COMPLETED).done:
                 self._heard = time.monotonic()
@@ -89,20 +92,23 @@ class DaskExecutor:
                 self._waiting.extendleft(lost)
             self._sent.clear()
             self.close()
-            self._client, self._heard = connected(self._address), time.monotonic()
+            self._client = connected(self._address)
+            self._heard = time.monotonic()
 
     def _results(self, future: Future[list[RunSummary]]) -> list[RunSummary]:
+        """Returns the results of a task, and sends each run that it has not made again."""
         from distributed import KilledWorker
 
-        specs, made = self._sent[future], []
+        specs = self._sent[future]
+        made: list[RunSummary] = []
         try:
             made = future.result()
         except KilledWorker as error:
             # Several workers died with these runs, perhaps because of one of them. Each run gets
             # one more try on its own.
             if self._blamed.issuperset(specs):
-                words, code = str(error), ExitCode.ENVIRONMENT
-                made = [RunSummary(specs[0], "environment", code, words, kind="environment")]
+                code = ExitCode.ENVIRONMENT
+                made = [RunSummary(specs[0], "environment", code, str(error), kind="environment")]
             self._blamed.update(specs)
         for spec in specs[len(made) :]:
             self._send(spec)
@@ -110,8 +116,11 @@ class DaskExecutor:
         return made
 
     def _look_for_workers(self) -> None:
-        if (now := time.monotonic()) - self._looked > LOOK_S:  # workers can join and leave
-            self._threads, self._looked = self._count_threads(), now
+        """Counts the workers' threads again. Raises EnvironmentFailure after long without any."""
+        now = time.monotonic()
+        if now - self._looked > LOOK_S:  # workers can join and leave
+            self._threads = self._count_threads()
+            self._looked = now
         if now - self._heard > PATIENCE_S and self._sent and not self._threads:
             raise EnvironmentFailure(NO_WORKER)
 
@@ -127,12 +136,15 @@ def on_worker(attempt: SuiteJob, specs: Sequence[RunSpec]) -> list[RunSummary]:
     """
     from distributed import get_worker
 
-    here = replace(attempt, folder=Path(get_worker().local_directory))
-    until, made = time.monotonic() + TOGETHER_S, []
+    job = replace(attempt, folder=Path(get_worker().local_directory))
+    until = time.monotonic() + TOGETHER_S
+    made = []
     with for_simulations():
         for spec in specs:
-            made.append(here(spec))
-            here.known[made[-1].symptom] += bool(made[-1].shape)
+            run = job(spec)
+            made.append(run)
+            was_shrunk = bool(run.shape)
+            job.known[run.symptom] += was_shrunk
             if time.monotonic() > until:
                 break
     return made

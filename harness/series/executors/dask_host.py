@@ -81,7 +81,10 @@ class Host:
 
 
 def serve_suite(suite: Connection, worker_folder: Path) -> None:
-    """The runs use the worker's own folder, because Dask always removes it, even after a crash."""
+    """Carries out the orders of a suite until it ends, and sends the last report.
+
+    The runs use the worker's own folder, because Dask always removes it, even after a crash.
+    """
     greeting: Greeting = suite.recv()
     with (
         for_real_nodes(greeting.suite) as reservation,

@@ -117,7 +117,7 @@ class DaskNodes:
         return self._results
 
     def _look_for_workers(self) -> None:
-        """Workers can join and leave, and the scheduler can restart."""
+        """Greets new workers, gives up those that have left, and reconnects to the scheduler."""
         if self._client.status != "running":
             for host in [*self._hosts.values()]:
                 self._lose(host, "The connection to the scheduler has ended")
@@ -156,6 +156,7 @@ class DaskNodes:
                 self._receive(asked[report], report)
 
     def _send(self, host: _Host, order: Order) -> None:
+        """Sends an order without waiting. The answer arrives in ``host.report``."""
         # This thread pickles the order, because it also changes what the job has learnt.
         arguments = host.key, pickle.dumps(order), isinstance(order, Greeting)
         client = self._client
@@ -172,6 +173,7 @@ class DaskNodes:
         host.report = asyncio.run_coroutine_threadsafe(ask(), loop)
 
     def _receive(self, host: _Host, answer: Future[bytes]) -> None:
+        """Takes the messages and results from a report. Drops a host that has failed or closed."""
         host.report = None
         try:
             report: Report = pickle.loads(answer.result())
@@ -199,7 +201,10 @@ class DaskNodes:
                 raise report.error
 
     def _lose(self, host: _Host, reason: str) -> None:
-        """If the host still lives, it stops its runs, because it gets no more orders."""
+        """Gives up a host, and queues its runs again, unless they have been lost too often.
+
+        If the host still lives, it stops its runs, because it gets no more orders.
+        """
         del self._hosts[host.worker]
         if host.report:
             host.report.cancel()

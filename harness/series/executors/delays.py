@@ -26,12 +26,15 @@ class Delays:
 
     def mean_s(self, pids: Iterable[int]) -> float:
         """The mean wait since the last call. Infinite if the kernel does not count it."""
-        before, self._before = self._before, {}
-        waited_ns = turns = 0
+        before = self._before
+        self._before = {}
+        waited_ns = 0
+        turns = 0
         for pid in pids:
             with suppress(OSError, ValueError):
                 _, *totals = map(int, (self.proc / f"{pid}/schedstat").read_bytes().split())
-                now = self._before[pid] = _Waits(*totals)
+                now = _Waits(*totals)
+                self._before[pid] = now
                 earlier = before.get(pid, _Waits())
                 waited_ns += max(0, now.waited_ns - earlier.waited_ns)
                 turns += max(0, now.turns - earlier.turns)

@@ -65,6 +65,7 @@ class Reservation:
         return False
 
     def _take(self) -> bool:
+        """Tries to lock the machine for this suite, and returns whether it has succeeded."""
         # One worker fills the machine. The suite's other workers on it wait for this byte, and not
         # for the turn, because each change of turn empties the machine.
         is_taken = (

@@ -21,7 +21,11 @@ from harness.suite_results.accepted import Accepted
 
 
 def with_known_id(record: RunRecord, known: Finding | None, accepted: Accepted) -> RunRecord:
-    """Guesses vary between runs, so the reduced run keeps the id that the user already knows."""
+    """Stores the findings of a reduced run. Its own finding gets the id that the user knows.
+
+    Guessed causes, and so the ids, vary between runs. A tested cause or another symptom keeps its
+    new id.
+    """
     record = replace(record, ending=replace(record.ending, cause=None, findings=()))
     record = store_findings(triage(record, accepted))
     own = record.ending.own
@@ -42,16 +46,16 @@ def _are_alike(known: Finding, own: Finding) -> bool:
 def with_story(
     reduction: Reduction, record: RunRecord, failure: FailedPlan, wanted: Wanted
 ) -> Reduction:
-    """Shows all steps before the violation, without the facts that an earlier step has."""
+    """Adds the steps before the violation, and the other facts. Each fact appears only once."""
     report = build(record)
     steps = []
-    told: set[str] = set()
+    shown: set[str] = set()
     for step in told_steps(report)[: len(failure.before_violation)]:
-        new = tuple(fact for fact in step.facts if fact not in told)
-        told.update(new)
-        steps.append(SmallStep(step.number, step.sentence, new))
+        new_facts = tuple(fact for fact in step.facts if fact not in shown)
+        shown.update(new_facts)
+        steps.append(SmallStep(step.number, step.sentence, new_facts))
     facts = []
-    if steps and (others := [words for _, words in proof_events(report) if words not in told]):
+    if steps and (others := [words for _, words in proof_events(report) if words not in shown]):
         facts.append(f"Outside these steps, {joined(tuple(others), 'and')}.")
     if known := known_facts(record, wanted.anomalies(record)[0]):
         facts.append(_without_secrets(known, record))

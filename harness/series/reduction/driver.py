@@ -50,7 +50,10 @@ def fails_by_chance(record: RunRecord) -> bool:
 
 
 def _goal_of(order: Order, effort: Effort, observer: Observer) -> Goal:
-    """A walk makes its own calls, so it always keeps them."""
+    """Aims at a repeatable run if the original fails by chance and keeps its calls.
+
+    Otherwise, aims at the smallest run. A walk makes its own calls, so it always keeps them.
+    """
     first = first_failure(order.original, order.wanted)
     first = replace(first, plan=first.plan.allowed(effort.yes))
     if fails_by_chance(order.original) and (order.keeps_calls or first.walk):

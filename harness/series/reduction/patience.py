@@ -21,7 +21,7 @@ SLOW_STEP = 0.75
 
 
 def with_less_patience(first: FailedPlan, order: Order) -> FailedPlan:
-    """The failure with the plan for its trials."""
+    """Returns the failure with a plan that waits for a recovery only as long as it should take."""
     spec = first.plan.spec
     patience_s = spec.recovery_timeout_s
     # Under a weak promise, the same limit is also the time in which the copies have to agree.
@@ -38,6 +38,7 @@ def _slow_step_ns(original: RunRecord) -> int:
     if lengths_ns:
         slow_ns = lengths_ns[int(SLOW_STEP * len(lengths_ns))]
     else:  # Only the first start shows how slow the servers are.
-        slow_ns = -min((phase.start for phase in original.phases), default=0)
+        set_up_began_ns = min((phase.start for phase in original.phases), default=0)
+        slow_ns = -set_up_began_ns  # The load begins at time 0.
     failover_ns = max((tally.failover_ns for tally in tallies_of(original.faults)), default=0)
     return max(slow_ns, failover_ns)

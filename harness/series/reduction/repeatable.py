@@ -97,7 +97,10 @@ class RepeatableRun(Goal):
         return min(plain + walks[::-1], key=self._cost, default=None)
 
     def _cost(self, example: Variations) -> float:
-        """The expected time until it fails again. At first, an untried one counts as certain."""
+        """The expected time until an example fails again, with a penalty for each of its steps.
+
+        Until the final choice begins, an untried example counts as certain to fail.
+        """
         trials = self.search.trials.of(example.same())
         times = [trial.wall_s for trial in trials if trial.shown]
         run_s = median(times) if times else self._example_of(example.failure).trial.wall_s
@@ -125,7 +128,7 @@ class RepeatableRun(Goal):
         return Needs(best, self.search.trials, syncs)
 
     def next(self) -> Plan | None:
-        """Lowers the demands on an example, and ends the search, when their times are over."""
+        """Returns the next plan. As time passes, it accepts other examples and ends the search."""
         used_share = (self._used_s + self._trial_s / 2) / self.effort.limit_s
         if used_share > STRICT_SHARE:
             self._settle_for_others()
@@ -142,20 +145,25 @@ class RepeatableRun(Goal):
         return max(SEARCH_SHARE, 1 - LAST_TRIALS * self._trial_s / self.effort.limit_s)
 
     def _has_reliable_plain_run(self) -> bool:
+        """Whether a plain plan has failed so often that the search can end."""
         for example in self._plain_examples:
             rate = self.search.trials.counts(example.plan)
             failures = rate.failed + 1  # The rate leaves out the example itself.
-            if failures - (rate.tried - rate.failed) >= RELIABLE:
+            passes = rate.tried - rate.failed
+            if failures - passes >= RELIABLE:
                 return True
         return False
 
     def _is_settled(self) -> bool:
-        """While no example fails again, the search may still find one that does."""
+        """Whether the best example has failed again, or has had too few runs to be given up."""
         needs = self.needs()
         return needs is not None and (needs.rate.failed > 0 or needs.rate.tried < RELIABLE)
 
     def _return_to_best(self) -> None:
-        """A step that a violation does not need may still make it far more likely."""
+        """Continues the search from the example that repeats fastest, even if it is larger.
+
+        A step that a violation does not need may still make it far more likely.
+        """
         best = self.best
         if best is None or not best.steps:
             return
@@ -186,7 +194,7 @@ class RepeatableRun(Goal):
         return None
 
     def _is_over(self) -> bool:
-        """The repetitions of the best example may use the overtime."""
+        """Whether time is up. There is overtime while the best example lacks repetitions."""
         if not super()._is_over():
             return False
         if self._used_s + self._trial_s > OVERTIME * self.effort.limit_s:
@@ -195,14 +203,14 @@ class RepeatableRun(Goal):
         return best is None or self.search.trials.counts(best.same()).begun >= REPETITIONS
 
     def _abandons_trials(self) -> bool:
-        """When the time is over, only the repetitions of the reduced run are worth the wait."""
+        """Whether the time is over, and no pending trial is a repetition of the best example."""
         if self._used_s <= self.effort.limit_s or not self._is_over():
             return False
         best = self.best
         return best is not None and not self.search.trials.counts(best.same()).pending
 
     def _next_trial(self) -> Trial | None:
-        """A plain run, one of the search, or else a test."""
+        """Begins a plain run, or else a trial of the search, or else a test of the best example."""
         trial = self._plain_trial() or self.search.next()
         if trial is None and not self._pending:
             self._settle_for_others()
@@ -215,7 +223,7 @@ class RepeatableRun(Goal):
         return needs.next() if needs else None
 
     def _plain_trial(self) -> Trial | None:
-        """Each plan gets a few runs, and more while at least half of them fail."""
+        """Begins a run of a plain plan. Each gets a few, and more while half of them fail."""
         if self.search.is_closed:
             return None
         trials = self.search.trials
@@ -229,6 +237,8 @@ class RepeatableRun(Goal):
         return None
 
     def _count(self, trial: Trial, run: RunSummary, record: RunRecord | None) -> Shown:
+        """Notes the run of a trial, and returns what it has shown."""
+        # A trial that has no steps of a walk needs only one write to count as a pass.
         course = self.wanted.course if trial.numbers else Course({WRITTEN: 1})
         judged = replace(self.wanted, course=course).judge(record)
         shown = judged.shown
@@ -245,6 +255,7 @@ class RepeatableRun(Goal):
         return judged.shown
 
     def _note(self, trial: Trial, shown: Shown, record: RunRecord | None) -> None:
+        """Keeps a trial's result. The search learns it, except for plain runs and added syncs."""
         found = self._add_example(trial, record) if record else None
         trial.shown = shown
         is_plain = any(trial in self.search.trials.of(plan) for plan in self._plain)
@@ -262,7 +273,7 @@ class RepeatableRun(Goal):
         return self.wanted.is_in(record) and self.wanted.has_headline_of(record)
 
     def _add_example(self, trial: Trial, record: RunRecord) -> FailedPlan | None:
-        """Returns the failure of a trial, if it may replace the original."""
+        """Keeps and returns the failure of a trial if it may replace the original. Else None."""
         if not self._is_example(record):
             return None
         causes = {finding.cause_id for finding in record.ending.findings}
@@ -291,7 +302,7 @@ class RepeatableRun(Goal):
         self._is_choosing = True
 
     def store(self, _scratch: Path, /, out: Path, accepted: Accepted) -> Reduced:
-        """There is no result unless an example has failed again, or had no chance to."""
+        """Copies the best example to ``out``, if it has failed again or had no chance to."""
         self.close()
         needs = self.needs()
         if needs is None or not self._is_worth_storing(needs.rate):
@@ -318,7 +329,7 @@ class RepeatableRun(Goal):
         )
 
     def _is_worth_storing(self, rate: Rate) -> bool:
-        """The user of ``harness shrink`` gets what there is, if they have ended it early."""
+        """Whether the example has failed again, or the trials ended early without repeating it."""
         is_ended_early = self.is_interrupted or bool(self.damage) or self._has_all_trials
         return rate.failed > 0 or (is_ended_early and not rate.tried)
 

@@ -63,6 +63,7 @@ class SmallestRun(Goal):
         return self.search.next()
 
     def _count(self, trial: Trial, run: RunSummary, record: RunRecord | None) -> Shown:
+        """Gives a trial's result to the search, and keeps only the folder of the best run."""
         is_first = trial is self.search.trials.every[0]
         if is_first and record and run.exit_code is ExitCode.ENVIRONMENT:
             raise EnvironmentFailure(f"The plan cannot run here: {run.sentence}")
@@ -75,7 +76,8 @@ class SmallestRun(Goal):
             return Shown.PASSED if run.exit_code is ExitCode.VALID else Shown.UNCLEAR
         found = failure_of(wanted, trial.plan, record)
         self.search.learn(trial, Shown.SAME, found)
-        if found is self.search.failure and not found.is_larger_than(self.first):
+        is_adopted = found is self.search.failure
+        if is_adopted and not found.is_larger_than(self.first):
             self._keep(found, record.folder)
         else:
             self._discard(record.folder)
@@ -92,7 +94,7 @@ class SmallestRun(Goal):
             shutil.rmtree(folder, ignore_errors=True)
 
     def store(self, scratch: Path, out: Path, accepted: Accepted) -> Reduced:
-        """The result is a copy of the original if no smaller run has failed.
+        """Copies the smallest failed run to ``out``, or the original if no smaller run has failed.
 
         Raises:
             UsageError: the original is a simulation that no longer fails.
@@ -128,7 +130,10 @@ class SmallestRun(Goal):
         return True
 
     def _require_failure(self, scratch: Path) -> None:
-        """The original may be from another version of the harness or of the system."""
+        """Raises UsageError unless the original plan still fails with one of a few seeds.
+
+        The original may be from another version of the harness or of the system.
+        """
         for run in range(self.effort.each):
             if self.is_interrupted or self._fails_again(seeded(self.first.plan, run), scratch):
                 return

@@ -47,7 +47,7 @@ class TestedRun:
     time_advice: str
 
     def store(self, out: Path, accepted: Accepted) -> RunRecord:
-        """Copies it to a new folder in ``out``, and writes its reports."""
+        """Copies the trial to a new folder in ``out``, and writes its reports."""
         plan = waiting(_with_rounds(self.needs), self._usual_patience_s)
         plan = as_result(plan, path_words(self.order.original.folder))
         record = copy_run(self.source, plan, out, self.order.began)
@@ -106,7 +106,7 @@ class TestedRun:
 
 
 def _with_rounds(needs: Needs) -> Plan:
-    """Later runs take as many rounds as those that have measured the rate, or else the most."""
+    """Returns the failed plan with as many rounds as its repetitions had, or else the most."""
     failure = needs.failure
     steps = steps_in(failure.plan, failure.walk)
     if not steps:
