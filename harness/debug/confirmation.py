@@ -82,12 +82,16 @@ class Tally:
 
     @property
     def missing(self) -> int:
-        """The least number of further runs. They measure a rate that is unknown or vague."""
-        if self.rate.unclear > FEW_UNCLEAR + UNCLEAR_EACH * self.rate.tried:
+        """The least number of further runs that confirm a fix, or else measure the rate."""
+        has_given_up = self.rate.unclear > FEW_UNCLEAR + UNCLEAR_EACH * self.rate.tried
+        if has_given_up:
             return 0
-        if self.needed is None or (self.failed and self.needed > self.measuring):
-            return max(0, self.measuring - self.rate.tried)
-        return 0 if self.failed else max(0, self.needed - int(self._worth))
+        for_measurement = max(0, self.measuring - self.rate.tried)
+        if self.needed is None:
+            return for_measurement
+        if self.failed:  # There is no fix to confirm, but a better rate may lower `needed`.
+            return for_measurement if self.needed > self.measuring else 0
+        return max(0, self.needed - int(self._worth))
 
     @property
     def answer(self) -> Answer:

@@ -51,7 +51,7 @@ class Followed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Course:
-    """The file of a pytest test stores this.
+    """The events and steps that a pass must repeat. The file of a pytest test stores them.
 
     Attributes:
         events: what happened, as a clause, and how often. A pass needs more than half as many.
@@ -88,13 +88,14 @@ class Course:
         return replace(self, events={})
 
     def followed_in(self, record: RunRecord) -> Followed:
-        """How far a later run has got."""
+        """Returns in how many rounds a later run has followed the course, and what it lacked."""
         if not record.plan or record.plan.searches_crashes:
             return Followed(1)
         if missing := self._missing_events(record):
-            event, number = next(iter(missing.items()))
+            event, count = next(iter(missing.items()))
             slowness = self._slowness(missing) if has_written(record) else 0
-            return Followed(0, _shortfall(event, self.events[event], number), slowness)
+            shortfall = _shortfall(event, then=self.events[event], now=count)
+            return Followed(rounds=0, shortfall=shortfall, slowness=slowness)
         walks = (self._walked(record.plan, walk) for walk in walks_of(record.faults))
         return min(walks, default=Followed(1))
 
@@ -102,12 +103,13 @@ class Course:
         """How many times as long a run must last to get enough writes. 0 if it lacks more."""
         if not all(event.startswith(WRITTEN) for event in missing):
             return 0
+        # A count of 0 becomes 0.5, which avoids a division by zero.
         return max(
-            ENOUGH * self.events[event] / max(number, 0.5) for event, number in missing.items()
+            ENOUGH * self.events[event] / max(count, 0.5) for event, count in missing.items()
         )
 
     def _missing_events(self, record: RunRecord) -> dict[str, int]:
-        """The events that a run has had too seldom, with their numbers."""
+        """The events that a run has had at most half as often as the course, with its counts."""
         faults = _planned_faults(record)
         writes = _writes(record)
         events = _events(record, faults, writes, by_id=True)
@@ -115,7 +117,11 @@ class Course:
         events.update(map(_evaluated, listed_in(record.results, EVALUATED)))
         events[_REPORTED] = any(result.checker == ASSERTIONS for result in record.results)
         events[_DETECTED] = _has_detector(record)
-        return {one: events[one] for one, count in self.events.items() if 2 * events[one] <= count}
+        return {
+            event: events[event]
+            for event, original_count in self.events.items()
+            if 2 * events[event] <= original_count
+        }
 
     def _walked(self, plan: Plan, walk: FaultRecord) -> Followed:
         """Counts the rounds in which a walk has missed no more aims than the failed run."""
@@ -125,12 +131,12 @@ class Course:
         rounds = rounds_in(plan, walk.id)
         excused = Counter(self.misses)
         shortfalls: dict[int, str] = {}  # the first one of each round
-        for (number, words), count in Counter(misses_of(walk)).items():
+        for (number, miss), count in Counter(misses_of(walk)).items():
             round_number, step = divmod(number, stride)
             is_required = step in self.steps or not self.steps
-            if is_required and count > excused[step, words]:
-                shown = self.steps.get(step, step)
-                shortfalls.setdefault(round_number, f"in step {shown}, {words}")
+            if is_required and count > excused[step, miss]:
+                in_report = self.steps.get(step, step)
+                shortfalls.setdefault(round_number, f"in step {in_report}, {miss}")
         first = next(iter(shortfalls.values()), "")
         return Followed(rounds - len(shortfalls), first)
 
@@ -182,15 +188,20 @@ def _disturbing(record: RunRecord, call: Operation) -> list[FaultRecord]:
 
 
 def _planned_faults(record: RunRecord) -> list[FaultRecord]:
-    """Those that took effect, in order of time. The steps of a walk are compared in another way."""
-    faults = (fault for fault in record.ordinary_faults if PART_OF not in fault.resolved)
-    return sorted((fault for fault in faults if fault.had_any_effect), key=lambda one: one.asked_ns)
+    """The faults that took effect, in order of time, without the steps of walks."""
+    planned = (fault for fault in record.ordinary_faults if PART_OF not in fault.resolved)
+    effective = (fault for fault in planned if fault.had_any_effect)
+    return sorted(effective, key=lambda fault: fault.asked_ns)
 
 
 def _events(
     record: RunRecord, faults: Sequence[FaultRecord], writes: Sequence[Operation], *, by_id: bool
 ) -> Counter[str]:
-    """A reduced run needs each of its faults. In a long one, any fault of a kind will do."""
+    """Counts the writes, faults and failovers of a run, each under a clause that describes it.
+
+    With ``by_id``, the clauses name each fault, because a reduced run needs all of them. Otherwise
+    they name only its kind.
+    """
     events = Counter({WRITTEN: len(writes)})
     since_ns = 0
     nodes = record.plan.nodes if record.plan else ()
@@ -221,7 +232,10 @@ def _evaluated(message: str) -> str:
 def _steps_before(
     record: RunRecord, anomaly: Anomaly | None
 ) -> tuple[dict[int, int], tuple[tuple[int, str], ...]]:
-    """Each step counts as it went in the last round in which it was taken."""
+    """Returns the ``steps`` and the ``misses`` of a :class:`Course` until a violation.
+
+    The misses of a step are those of the last round in which it was taken.
+    """
     assert record.plan
     steps: dict[int, int] = {}
     misses: dict[int, list[tuple[int, str]]] = {}
@@ -235,5 +249,5 @@ def _steps_before(
             number = numbers[scene.step]
             step = number % stride if is_repeated else number
             steps.setdefault(step, scene.step)
-            misses[step] = [(step, words) for at, words in misses_of(walk) if at == number]
-    return steps, tuple(miss for some in misses.values() for miss in some)
+            misses[step] = [(step, aim) for in_step, aim in misses_of(walk) if in_step == number]
+    return steps, tuple(miss for of_step in misses.values() for miss in of_step)

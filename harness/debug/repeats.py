@@ -31,22 +31,27 @@ from harness.suite_results.campaign import RunSummary, Suite
 
 def note_suite(suite: Suite, out: Path) -> None:
     """Notes how often a suite had each violation, in the runs that its summary names."""
-    for failure in (it for it in suite.failures if it.symptoms):
+    for failure in suite.failures:
+        if not failure.symptoms:
+            continue
         for folder in {failure.first.folder, failure.quickest.folder} - {""}:
             record = load_run(out / folder)
             if record.plan and record.plan.shrunk_from:
                 continue
-            ids = {one.id for one in failure.shown}
+            ids = {finding.id for finding in failure.shown}
             rate = Rate.from_counts(failure.share.found, failure.share.tried)
             if not record.ending.own or record.ending.own.id in ids:
                 _store(record, _with(record.repeats, SUITE, rate))
-            for beside in (record.about(one) for one in record.ending.beside if one.id in ids):
-                _store(beside, _with(beside.repeats, SUITE, rate))
+            for finding in record.ending.beside:
+                if finding.id in ids:
+                    beside = record.about(finding)
+                    _store(beside, _with(beside.repeats, SUITE, rate))
 
 
 def note_seeds(kept: Iterable[RunRecord], runs: Sequence[RunSummary]) -> None:
     """Notes how many runs that differ only in their seeds had the violation of each kept run."""
-    if len({replace(it.spec, seed=0) for it in runs}) != 1:
+    without_seeds = {replace(run.spec, seed=0) for run in runs}
+    if len(without_seeds) != 1:
         return
     passes = Rate(passed=sum(run.exit_code is ExitCode.VALID for run in runs))
     kinds = [run.symptom for run in runs if run.exit_code is ExitCode.VIOLATION]
@@ -58,9 +63,11 @@ def note_seeds(kept: Iterable[RunRecord], runs: Sequence[RunSummary]) -> None:
 
 def note_replays(original: RunRecord, wanted: Wanted, replays: Iterable[RunRecord]) -> None:
     """Adds replays to the earlier ones. Those of a changed system, such as a fix, do not count."""
-    rate = Rate.of(wanted.shown_in(one) for one in replays if is_same_system(original, one))
+    unchanged = (replay for replay in replays if is_same_system(original, replay))
+    rate = Rate.of(map(wanted.shown_in, unchanged))
     plan = original.plan
-    if plan and plan.script is None and not (plan.searches_crashes or walks_of(original.faults)):
+    draws_calls = plan and plan.script is None and not plan.searches_crashes
+    if draws_calls and not walks_of(original.faults):
         # The trials of `confirm` choose new calls, so they may fail less often than these.
         earlier = Rate.from_counts(*original.repeats.counts.get(CALLS, (0, 0)))
         _store(original, _with(original.repeats, CALLS, earlier + rate))
@@ -97,7 +104,7 @@ def note_unreduced(original: RunRecord, reduction: Reduction) -> None:
 
 def is_same_system(original: RunRecord, later: RunRecord) -> bool:
     """Whether a run that has just ended has tested the code of an earlier one."""
-    versions = {it.settings.values.get("server") for it in (original, later) if it.settings}
+    versions = {run.settings.values.get("server") for run in (original, later) if run.settings}
     if len(versions - {None}) > 1:
         return False
     if not (original.setup and later.setup and later.plan):
@@ -108,10 +115,12 @@ def is_same_system(original: RunRecord, later: RunRecord) -> bool:
 
 def _with(repeats: Repeats, way: str, rate: Rate) -> Repeats:
     counts = {**repeats.counts, way: rate.counts}
-    return replace(repeats, counts={name: it for name, it in counts.items() if it[1]})
+    with_runs = {name: (failed, tried) for name, (failed, tried) in counts.items() if tried}
+    return replace(repeats, counts=with_runs)
 
 
 def _store(record: RunRecord, repeats: Repeats) -> None:
+    """Saves the changed repeats of a run with a violation, and writes its reports again."""
     if record.ending.exit_code is ExitCode.VIOLATION and repeats != record.repeats:
         with suppress(OSError):  # The folder may be read-only.
             save(record.folder, repeats)

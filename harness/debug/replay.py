@@ -66,7 +66,7 @@ class Replay(ABC):
         return prepare_again(self.plan)
 
     def doubt(self, now: RunRecord, /) -> str:
-        """A clause that says why a pass would prove nothing, if so."""
+        """A clause about what a replay without a violation has left out. Otherwise empty."""
         if self.is_exact or violations(now):
             return ""
         course = self.wanted.course if self.wanted else Course.of(self.then, None).only_steps()
@@ -89,14 +89,16 @@ class Replay(ABC):
         return (words, f"Another one showed: {kind_words(other.kind)}.") if other else (words,)
 
     def _same_answers(self, now: RunRecord) -> Replayed:
+        """Compares the answers to all calls, and describes the first difference."""
         then = self.then
         code = now.ending.command_exit_code
         first = divergence(self.plan, then.history, now.history, original=then.plan)
         if first is None:
-            return Replayed(now, True, ("Every call had the same answer as before.",), code)
+            sentence = "Every call had the same answer as before."
+            return Replayed(now, same=True, why=(sentence,), exit_code=code)
         why = self._comparison(now) if violations(then) and violations(now) else ()
         difference = f"{divergence_words(first)} ({_verdicts(then, now)})"
-        return Replayed(now, False, (difference, *why), code)
+        return Replayed(now, same=False, why=(difference, *why), exit_code=code)
 
     @abstractmethod
     def compare(self, now: RunRecord) -> Replayed:
@@ -165,10 +167,12 @@ def _verdicts(then: RunRecord, now: RunRecord) -> str:
 
 
 def _same_bytes(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
+    """Compares the digests of two simulations. If they differ, says where and why."""
     code = now.ending.command_exit_code
     before = digest(then.folder)
     if before == now.digest:
-        return Replayed(now, True, (f"The run repeated exactly. Digest: {before}.",), code)
+        sentence = f"The run repeated exactly. Digest: {before}."
+        return Replayed(now, same=True, why=(sentence,), exit_code=code)
     first = divergence(plan, then.history, now.history, exact=True)
     where = "the calls are the same, but the faults or the traces are not"
     if first is not None:
@@ -186,7 +190,7 @@ def _same_bytes(then: RunRecord, now: RunRecord, plan: Plan) -> Replayed:
     else:
         why.append("The versions are the same. This is a bug in the harness: please report it.")
         code = worst_exit((code, ExitCode.INTERNAL))
-    return Replayed(now, False, tuple(why), code)
+    return Replayed(now, same=False, why=tuple(why), exit_code=code)
 
 
 def divergence_words(first: Divergence) -> str:

@@ -53,11 +53,11 @@ def todays_plan(plan: Plan) -> Updated:
     today = spec_from(of_a_run(read_run(file)))
     names = [name for name in FLAGS if name in (*today.given, *spec.from_config)]
     differing = [name for name in names if getattr(today, name) != getattr(spec, name)]
-    is_described = bool(spec.config) or today.target == spec.target
-    usable = set(spec.from_config)
-    if is_described:
-        usable |= set(_OF_THE_SERVERS) - set(spec.given)
-    used = [name for name in differing if name in usable]
+    describes_system = bool(spec.config) or today.target == spec.target
+    replaceable = set(spec.from_config)
+    if describes_system:
+        replaceable |= set(_OF_THE_SERVERS) - set(spec.given)
+    used = [name for name in differing if name in replaceable]
     unused = [name for name in differing if name not in (*used, *_OF_THE_RUN)]
     notes = []
     if used:
@@ -68,7 +68,7 @@ def todays_plan(plan: Plan) -> Updated:
             "original run had. To test the file's values, run the suite again."
         )
     spec = replace(spec, **{name: getattr(today, name) for name in used})
-    return Updated(replace(plan, spec=spec), tuple(notes), bool(used))
+    return Updated(replace(plan, spec=spec), tuple(notes), has_changed=bool(used))
 
 
 def _options(names: list[str]) -> str:

@@ -56,6 +56,7 @@ def with_steps(plan: Plan, walk: str, steps: Sequence[Step], rounds: int = 1) ->
 
 
 def _taking(walk: FaultStep, steps: Sequence[Step], rounds: int) -> FaultStep:
+    """Returns a copy of a planned walk that takes these steps, up to ``rounds`` times."""
     params = {name: value for name, value in walk.fault.params.items() if name != ROUNDS}
     params |= {STEPS: stored_steps(steps), AS_CHOSEN: False}
     if rounds > 1:

@@ -90,12 +90,15 @@ class Wanted:
         return cls(checker, anomaly.kind, signs.words, signs.place)
 
     def as_in(self, record: RunRecord) -> Wanted:
-        """The finding with what a failed run knows about it, including the course to it."""
+        """Returns a copy with the course of a failed run, and the ids and cause of its finding.
+
+        If the run's own finding is of another family, the copy gets only the course.
+        """
         course = Course.of(record, next(iter(self.anomalies(record)), None))
         own = record.ending.own
         if not own or self._likeness(Sighting(own.symptom)) < Likeness.SAME_FAMILY:
             return replace(self, course=course)
-        accepted = {one.cause_id for one in record.ending.findings if one.accepted}
+        accepted = {finding.cause_id for finding in record.ending.findings if finding.accepted}
         return replace(
             self,
             ids=own.ids,
@@ -110,25 +113,31 @@ class Wanted:
         return self.judge(record).shown
 
     def judge(self, record: RunRecord | None) -> Judged:
+        """Returns what a run says about this finding. There is no record if it did not start."""
         if record is None:
             return Judged(Shown.UNCLEAR)
         if self.is_in(record):
             return Judged(Shown.SAME)
         ending = record.ending
         if self._is_told_apart(record):
-            return Judged(Shown.PASSED if ending.otherwise is ExitCode.VALID else Shown.OTHER, 1)
+            shown = Shown.PASSED if ending.otherwise is ExitCode.VALID else Shown.OTHER
+            return Judged(shown, rounds=1)
         if ending.command_exit_code is ExitCode.VIOLATION or self._has_id(record):
             is_related = self._has_id(record) or any(
                 self.is_related_to(other) for other, _ in violations(record)
             )
             return Judged(Shown.RELATED if is_related else Shown.OTHER)
-        if any(one.checker == self.checker and one.word == IDLE for one in record.results):
-            shortfall = f"the check {self.checker} had nothing to judge"
-            return Judged(Shown.UNCLEAR, 0, self.course.followed_in(record).shortfall or shortfall)
+        if any(result.checker == self.checker and result.word == IDLE for result in record.results):
+            was_idle = f"the check {self.checker} had nothing to judge"
+            shortfall = self.course.followed_in(record).shortfall or was_idle
+            return Judged(Shown.UNCLEAR, shortfall=shortfall)
         return judge_pass(self.course, record)
 
     def is_in(self, record: RunRecord) -> bool:
-        """Whether the answer is ``SAME``. This is quicker, and works with only one check."""
+        """Whether a run has shown this finding again.
+
+        This is quicker than :meth:`judge`, and also works for a run that had only one check.
+        """
         if self._has_id(record) and record.plan and record.plan.searches_crashes:
             return True
         if not self.anomalies(record) or self._is_told_apart(record):
@@ -137,21 +146,28 @@ class Wanted:
             return self._has_id(record)
         if not self.accepted_causes:
             return True
-        causes = {one.cause_id for one in with_findings(record).ending.findings}
-        return self.cause in causes or not causes <= self.accepted_causes
+        causes = {finding.cause_id for finding in with_findings(record).ending.findings}
+        has_only_accepted_causes = causes <= self.accepted_causes
+        return self.cause in causes or not has_only_accepted_causes
 
     def _has_id(self, record: RunRecord) -> bool:
-        """The ids of guesses are too coarse, unless an accepted finding is to be told from it."""
+        """Whether a search, or a run with only accepted findings, has one of this finding's ids.
+
+        In other runs, ids come from guessed causes, which are too coarse.
+        """
         ending = record.ending
         is_search = record.plan is not None and record.plan.searches_crashes
-        ids = (name for one in ending.findings for name in one.ids)
+        ids = (name for finding in ending.findings for name in finding.ids)
         return (is_search or ending.is_accepted) and not self.ids.isdisjoint(ids)
 
     def _is_told_apart(self, record: RunRecord) -> bool:
-        """A search tests the causes of its findings, and continues after each."""
+        """Whether ids alone decide, because this finding and all of a search's have tested causes.
+
+        A search continues after each finding, so its other findings cannot hide this one.
+        """
         findings = record.ending.findings
         is_search = record.plan is not None and record.plan.searches_crashes
-        are_tested = bool(findings) and all(one.is_tested for one in findings)
+        are_tested = bool(findings) and all(finding.is_tested for finding in findings)
         return is_search and self.is_tested and are_tested
 
     def shown_as(self, kind: str) -> Shown:
@@ -191,7 +207,11 @@ class Wanted:
         return near >= Likeness.FOLLOWS or self.is_related_to(worst)
 
     def _is_repeated_by(self, other: Wanted, record: RunRecord) -> bool:
-        """On real nodes, chance decides which check sees a defect, and which name it gives."""
+        """Whether ``other``, a violation of the run ``record``, counts as this one.
+
+        If runs repeat exactly, it needs the same check and kind. Otherwise the same family is
+        enough, because chance decides which check sees a defect, and which name it gives.
+        """
         plan = record.plan
         is_exact = plan is not None and (plan.simulated or plan.runtime == VM) and not self.varies
         if (self.is_named or is_exact) and self.checker != other.checker:
@@ -227,7 +247,7 @@ def judge_pass(course: Course, record: RunRecord) -> Judged:
     rounds, shortfall, slowness = course.followed_in(record)
     if rounds and (code is ExitCode.VALID or _is_only_small(record)):
         return Judged(Shown.PASSED, rounds, shortfall)
-    return Judged(Shown.UNCLEAR, 0, "" if rounds else shortfall, slowness)
+    return Judged(Shown.UNCLEAR, shortfall="" if rounds else shortfall, slowness=slowness)
 
 
 def _is_only_small(record: RunRecord) -> bool:
@@ -282,16 +302,36 @@ def worst_violation(record: RunRecord, check: str | None = None) -> Wanted | Non
 
     Among equally severe ones it is the first, because later ones may be its consequences.
     """
-    how = record.ending
-    shown = leading_violation(how.own, record.results)
-    has_choice = len(how.findings) > 1 or bool(how.own and not how.own.witness.is_most_severe)
-    if shown and has_choice and check in (None, shown[0].checker):
-        return Wanted.like(shown[0].checker, shown[1])
-    found = [pair for pair in violations(record) if check in (None, pair[0].checker)]
-    return min(found, key=lambda pair: (gravity(pair[0].kind), pair[1]))[0] if found else None
+    ending = record.ending
+    leading = leading_violation(ending.own, record.results)
+    is_about_milder = bool(ending.own and not ending.own.witness.is_most_severe)
+    if leading and (len(ending.findings) > 1 or is_about_milder):
+        result, anomaly = leading
+        if check in (None, result.checker):
+            return Wanted.like(result.checker, anomaly)
+    found = _violations_by(record, check)
+    if not found:
+        return None
+    return min(found, key=lambda timed: (gravity(timed.wanted.kind), timed.at_ns)).wanted
 
 
 def first_violation(record: RunRecord, check: str | None = None) -> Wanted | None:
     """The earliest violation of a run, or of one check. None if there is none."""
-    found = [pair for pair in violations(record) if check in (None, pair[0].checker)]
-    return min(found, key=lambda pair: pair[1])[0] if found else None
+    found = _violations_by(record, check)
+    return min(found, key=lambda timed: timed.at_ns).wanted if found else None
+
+
+class _Timed(NamedTuple):
+    """A violation, and the time at which it became certain."""
+
+    wanted: Wanted
+    at_ns: int
+
+
+def _violations_by(record: RunRecord, check: str | None) -> list[_Timed]:
+    """The violations that one check has found. None means all checks."""
+    return [
+        _Timed(wanted, at_ns)
+        for wanted, at_ns in violations(record)
+        if check in (None, wanted.checker)
+    ]

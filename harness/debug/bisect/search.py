@@ -45,7 +45,9 @@ STEP_PASSES = 5
 """How many runs a good commit must pass in ``git bisect run``, where nothing is measured."""
 
 RETRIES = 3
-"""A commit is skipped after this number of runs without a result, plus two per run with one."""
+"""A commit is skipped after this number of runs without a result."""
+_RETRIES_EACH = 2
+"""It gets this many more for each run with a result."""
 
 
 def chance_to_miss(repeats: Share, passes: int) -> float:
@@ -161,8 +163,9 @@ class Bisection:
         # Docker mounts its files. Without Docker, no build should find the user's project above it.
         parent = self.out if self.plan.runtime == "docker" else None
         with self.home.temporary(bad, parent) as checkout:
-            most = max(MEASURED_RUNS, passes or 0)
-            newest = self._test(checkout, bad, most, min(REPEATS, passes or REPEATS))
+            most_passes = max(MEASURED_RUNS, passes or 0)
+            repeats = min(REPEATS, passes or REPEATS)
+            newest = self._test(checkout, bad, passes=most_passes, repeats=repeats)
             if problem := _unfit(newest, measured=passes is None):
                 return problem
             needed = passes or passes_needed(newest.share)
@@ -174,17 +177,20 @@ class Bisection:
             oldest = self._test(checkout, good, needed)
             if oldest.mark != "good":
                 return _not_good(oldest)
-            suspects = checkout.bisect(good, bad, lambda it: self._test(checkout, it, needed).mark)
+            suspects = checkout.bisect(
+                good, bad, lambda commit: self._test(checkout, commit, needed).mark
+            )
         # Each commit that counts as good is one chance of an error.
-        errors = risk * sum(it.mark == "good" for it in self.tested.values())
-        return self._conclusion(suspects, max(0.0, 1 - errors))
+        total_risk = risk * sum(tested.mark == "good" for tested in self.tested.values())
+        return self._conclusion(suspects, confidence=max(0.0, 1 - total_risk))
 
     def _conclusion(self, suspects: list[str], confidence: float) -> Conclusion:
-        titles = [self.home.title(it) for it in suspects]
+        """Names the first bad commit with its report, or all suspects if commits were skipped."""
+        titles = [self.home.title(commit) for commit in suspects]
         sure = f"confidence {int(confidence * 100)}%"
         if len(suspects) > 1:
             first = f"Commits were skipped. The first bad commit is one of these ({sure}):"
-            lines = (first, *(f"  {it}" for it in titles))
+            lines = (first, *(f"  {title}" for title in titles))
             return Conclusion(ExitCode.UNKNOWN, lines, tuple(suspects), confidence)
         run = self.tested[suspects[0]].decisive
         assert run.folder is not None
@@ -197,12 +203,15 @@ class Bisection:
         title = self.home.title(commit)
         self.say(title)
         runs: list[Trial] = []
-        found = passed = 0
+        found = 0
+        passed = 0
         try:
             plan = self._prepare(checkout, commit)
-            while (
-                found < repeats and passed < passes and len(runs) < RETRIES + 3 * (found + passed)
-            ):
+            while found < repeats and passed < passes:
+                with_result = found + passed
+                without_result = len(runs) - with_result
+                if without_result >= RETRIES + _RETRIES_EACH * with_result:
+                    break
                 run = self._run(plan, checkout, commit, earlier=len(runs))
                 runs.append(run)
                 found += run.found is True
@@ -216,7 +225,8 @@ class Bisection:
             mark = "bad"
         elif passed == passes:
             mark = "good"
-        decisive = next((it for it in reversed(runs) if it.found), runs[-1])
+        with_violation = [made for made in runs if made.found]
+        decisive = (with_violation or runs)[-1]
         self.tested[commit] = Tested(commit, title, mark, Share(found, found + passed), decisive)
         share = f": the violation in {found} of {counted(found + passed, 'run')}" if found else ""
         self.say(f"  {mark}{share}")

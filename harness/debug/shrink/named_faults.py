@@ -43,14 +43,18 @@ def named_faults(fault: FaultRecord, spec: FaultSpec, nemesis: Nemesis) -> list[
 
 
 def _cuts_of_port(fault: FaultRecord, drops: Mapping[str, list[str]]) -> list[FaultName]:
-    """``drops`` has the senders that each node ignores. A cut that comes and goes has no name."""
+    """The partitions that block one port. Empty if there is no port, or the cut comes and goes.
+
+    ``drops`` has the senders that each node ignores.
+    """
     if "port" not in fault.resolved or "cuts" in fault.took_effect.figures:
         return []
     links = [(sender, node) for node, senders in drops.items() for sender in senders]
-    return list(_partitions(links, None, (f"port={fault.resolved['port']}",)))
+    return list(_partitions(links, variant=None, values=(f"port={fault.resolved['port']}",)))
 
 
 def _cuts(fault: FaultRecord) -> Iterator[NamedFault]:
+    """The partitions of a fault. There are none if it has also cut links of clients."""
     spans = fault.spans(Effect.CUT)
     if any(CLIENTS in link for span in spans for link in span.links):
         return
@@ -69,17 +73,18 @@ def _partitions(
         receivers: Mapping[str, set[str]] = defaultdict(set)
         for sender, receiver in sorted(left):
             receivers[sender].add(receiver)
-        other = max(receivers.values(), key=len)
-        one = [sender for sender in receivers if receivers[sender] == other]
-        there = {(sender, receiver) for sender in one for receiver in other}
-        back = {link[::-1] for link in there}
-        aim = f"{'+'.join(one)}/{'+'.join(sorted(other))}"
-        if back <= left:
+        to_side = max(receivers.values(), key=len)
+        from_side = [sender for sender in receivers if receivers[sender] == to_side]
+        forward = {(sender, receiver) for sender in from_side for receiver in to_side}
+        backward = {(receiver, sender) for sender, receiver in forward}
+        aim = f"{'+'.join(from_side)}/{'+'.join(sorted(to_side))}"
+        is_cut_both_ways = backward <= left
+        if is_cut_both_ways:
             yield FaultName("partition", variant, aim, values)
-            left -= back
+            left -= backward
         else:
             yield FaultName("partition", None, aim, ("direction=out", *values))
-        left -= there
+        left -= forward
 
 
 def _stops(fault: FaultRecord) -> Iterator[NamedFault]:
@@ -96,6 +101,7 @@ def _stops(fault: FaultRecord) -> Iterator[NamedFault]:
 
 
 def _begun_together(spans: list[EffectSpan]) -> list[list[EffectSpan]]:
+    """Groups the spans that begin at about the same time as the first span of their group."""
     groups: list[list[EffectSpan]] = []
     for span in sorted(spans, key=lambda span: span.start_ns):
         if groups and span.start_ns < groups[-1][0].start_ns + _TOGETHER_NS:

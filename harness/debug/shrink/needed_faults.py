@@ -100,11 +100,11 @@ def _with_plain_restart(
     """
     nodes = record.plan.nodes if record.plan else ()
     hit = restarted_by(record, fault)
-    effects = [it for it in fault.spans() if it.kind is not Effect.CONFINED]
+    effects = [span for span in fault.spans() if span.kind is not Effect.CONFINED]
     if not hit or effects == fault.lasting(Effect.DOWN):  # It already is a plain kill.
         return
-    step = next(it for it in schedule if it.id == fault.id)
-    starts = {fault.spans(node=it)[0].start_ns for it in hit}
+    step = next(planned for planned in schedule if planned.id == fault.id)
+    starts = {fault.spans(node=node)[0].start_ns for node in hit}
     in_turn = len(starts) > 1 or bool(fault.spans(Effect.INTERRUPTED))
     turn_ns = step.duration_ns // len(hit) if in_turn else 0
     for duration_ns in (turn_ns or step.duration_ns, QUICK_RESTART_NS):
@@ -117,5 +117,5 @@ def _with_plain_restart(
             )
             for place, node in enumerate(hit)
         ]
-        others = (it for it in schedule if it is not step)
-        yield tuple(sorted((*others, *kills), key=lambda it: it.at_ns))
+        others = (planned for planned in schedule if planned is not step)
+        yield tuple(sorted((*others, *kills), key=lambda planned: planned.at_ns))

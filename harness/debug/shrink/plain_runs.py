@@ -27,7 +27,11 @@ _HARSHEST = {
 
 
 def plain_plans(failure: FailedPlan) -> list[Plan]:
-    """For a walk, the fault that its last steps resemble. For another run, its own faults."""
+    """Returns the plain plans to try.
+
+    A walk gets a short plan with the fault that its last steps resemble. Another run gets a short
+    plan with its own faults, and its original plan.
+    """
     plan = failure.plan
     # The user has allowed only the run's own faults on servers that are in use.
     may_add_faults = not (plan.spec.is_remote or inherits_damage(plan))
@@ -40,7 +44,10 @@ def plain_plans(failure: FailedPlan) -> list[Plan]:
 
 
 def _resembled(failure: FailedPlan) -> list[str]:
-    """A harm to a server says more than a cut, which most steps have."""
+    """The ordinary faults that the last steps of a walk resemble, the latest first.
+
+    Partitions come last, because most steps have a cut.
+    """
     steps = Variations(failure).steps[-LAST_STEPS:]
     ways = [way for step in reversed(steps) for way in sorted(step.ways)]
     ways.sort(key=lambda way: WAYS[way].like.startswith("partition"))
@@ -48,13 +55,14 @@ def _resembled(failure: FailedPlan) -> list[str]:
 
 
 def _short(plan: Plan, nemeses: Sequence[str]) -> Iterator[Plan]:
+    """Yields one short plan with these faults in quick succession, or none if it is impossible."""
     spec = replace(
         plan.spec,
         runtime=plan.runtime,
         nemeses=tuple(nemeses),
         intensity="brutal",
         time_limit_s=LOAD_S,
-        rate=plan.spec.rate and max(RATE, plan.spec.rate),
+        rate=plan.spec.rate and max(RATE, plan.spec.rate),  # 0 means no limit, and stays.
         branches=(),
     )
     with suppress(HarnessError):  # The system may not allow this fault, or it needs more time.

@@ -26,8 +26,8 @@ def replace_parts(plan: Plan, **parts: Any) -> Plan:
         return replace(plan, schedule=schedule)
     # The other calls of a key make no sense without its set-up.
     if gone := _set_up_keys(plan.script) - _set_up_keys(script):
-        calls = tuple(it for it in script.calls if it.call.key not in gone)
-        final = tuple(it for it in script.final if it[1].key not in gone)
+        calls = tuple(item for item in script.calls if item.call.key not in gone)
+        final = tuple((node, call) for node, call in script.final if call.key not in gone)
         script = replace(script, calls=calls, final=final)
     spec = replace(plan.spec, concurrency=len(script.clients))
     return replace(plan, spec=spec, schedule=schedule, script=script)
@@ -63,7 +63,8 @@ def without_node(plan: Plan, node: str) -> Plan:
     """
     left = [name for name in plan.nodes if name != node]
     names: dict[str, str] = dict(zip(left, plan.nodes, strict=False))
-    next_node = names[left[plan.nodes.index(node) % len(left)]]
+    successor = left[plan.nodes.index(node) % len(left)]
+    next_node = names[successor]
     schedule = []
     for step in plan.schedule:
         params = {key: _renamed(value, node, names) for key, value in step.fault.params.items()}
@@ -144,4 +145,7 @@ def cut_out(
 def stretched(plan: Plan, factor: int) -> Plan:
     """The plan in slow motion."""
     load_ns = round(plan.spec.time_limit_s * SECOND)
-    return cut_out(plan, 0, factor * load_ns, factor * load_ns, lambda at_ns: factor * at_ns)
+    longer_ns = factor * load_ns
+    return cut_out(
+        plan, begin_ns=0, end_ns=longer_ns, load_ns=longer_ns, new_time=lambda at_ns: factor * at_ns
+    )

@@ -48,6 +48,8 @@ AFTER_NS = 100 * MILLISECOND
 
 SHORTEST_FAULT_NS = 50 * MILLISECOND
 SUSPECT_S = 15.0
+_HELD_COUNTS = (1, 8, 64)
+"""The numbers of the most suspected functions that are tried alone, before all are tried."""
 
 
 def plan_proposals(failure: FailedPlan, runs: int) -> Proposals:
@@ -151,7 +153,7 @@ def _only_steps(plan: Plan, kept: Sequence[tuple[int, int]]) -> Plan:
 def _one_key(failure: FailedPlan) -> Proposals:
     """Tries the key of the violation alone, because real nodes allow only few trials.
 
-    Without faults, this needs no earlier step, and no time in which the key has no calls.
+    A plan without faults also becomes a script at once, and loses its long pauses.
     """
     plan = failure.plan
     if plan.simulated or failure.key is None:
@@ -189,7 +191,7 @@ def _fewer_holds(failure: FailedPlan) -> Proposals:
     if is_aimed:
         yield from removals(functions, only)
         return
-    for count in (1, 8, 64, len(functions)):
+    for count in (*_HELD_COUNTS, len(functions)):
         yield given(count, only(functions[:count]))
 
 
@@ -197,7 +199,8 @@ def _aimed(plan: Plan, fault: FaultStep, steps: tuple[Value, ...]) -> Plan:
     """A short plan with one fault, which repeats these steps."""
     load_s = min(plan.spec.time_limit_s, SUSPECT_S)
     aimed = replace(fault.fault, params={**fault.fault.params, STEPS: steps}, aim="")
-    alone = FaultStep(fault.id, SECOND, round((load_s - 2) * SECOND), aimed)
+    fault_s = load_s - 2  # The first and the last second of the load have no fault.
+    alone = FaultStep(fault.id, SECOND, round(fault_s * SECOND), aimed)
     return replace(plan, spec=replace(plan.spec, time_limit_s=load_s), schedule=(alone,))
 
 
@@ -246,8 +249,9 @@ def _earlier_end(failure: FailedPlan) -> Proposals:
         "three quarters": whole_ms(load_ns * 3 // 4),
     }
     for change in sorted(ends, key=ends.__getitem__):
-        if LEAST_LOAD_NS <= ends[change] < load_ns:
-            yield Proposal(change, partial(_until, failure.plan, ends[change]))
+        end_ns = ends[change]
+        if LEAST_LOAD_NS <= end_ns < load_ns:
+            yield Proposal(change, partial(_until, failure.plan, end_ns))
 
 
 def _until(plan: Plan, end_ns: int) -> Plan:

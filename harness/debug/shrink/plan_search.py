@@ -73,6 +73,7 @@ class PlanSearch:
         self._reducer.continue_from(example)
 
     def _propose(self, failure: FailedPlan) -> Iterable[Proposal[Plan]]:
+        """The smaller plans for a failure. Without a walk, a search that keeps calls has none."""
         if failure.walk:
             proposer = WalkProposer(
                 self.variations,
@@ -98,7 +99,11 @@ class PlanSearch:
         return trial
 
     def learn(self, trial: Trial, shown: Shown, found: FailedPlan | None) -> None:
-        """Receives a trial, also one that tests a cause, and its failure, if this counts."""
+        """Notes what a trial has shown, and continues from its failure if that is progress.
+
+        ``found`` is None unless the trial's failure may replace the original. The trial may also
+        be a test of a cause, which the search has not begun.
+        """
         trial.shown = shown
         trial.is_prompt = found is not None and not Variations(found).is_late
         if self._keeps_rate and trial.change == REPETITION and shown is not Shown.SAME:
@@ -118,6 +123,7 @@ class PlanSearch:
             self._reducer.learn(attempt, None)
 
     def _repeats_smallest(self, trial: Trial, found: FailedPlan) -> bool:
+        """Whether a trial has failed with the plan and the size of the smallest failure."""
         if not (self.has_repeated and self._compares_steps):
             return False
         has_same_plan = trial in self.trials.of(self.variations.same())
@@ -125,18 +131,22 @@ class PlanSearch:
 
     @property
     def _compares_steps(self) -> bool:
-        """Otherwise the search removes calls, which the log of trials does not tell apart."""
+        """Whether steps, faults and nodes tell plans apart, because no calls are removed."""
         return bool(self.failure.walk) or self._keeps_rate
 
     def _keep_shorter_example(self, found: FailedPlan) -> None:
-        """Of runs with the same steps, the best example has the earliest violation and end."""
+        """Replaces the smallest failure by a repetition of it that has failed or ended earlier."""
         old = self.failure
         if _length(found) < _length(old):
             self.examples = [found if example is old else example for example in self.examples]
             self.continue_from(found)
 
     def _is_progress(self, found: FailedPlan, *, is_variation: bool) -> bool:
-        """A trial that began before the last progress may be larger than the smallest failure."""
+        """Whether a failure should replace the smallest one.
+
+        ``is_variation`` means that its plan was derived from the smallest failure. Other trials
+        began before the last progress, and may be larger.
+        """
         if self.is_closed:
             return False
         if not self._compares_steps:
@@ -148,6 +158,7 @@ class PlanSearch:
         return gives_first_steps or _size(found) <= _size(self.failure)
 
     def _choose(self, trial: Trial, found: FailedPlan) -> None:
+        """Makes the failure of a trial the smallest one, and informs the observer."""
         trial.is_chosen = True
         self.examples.append(found)
         self.is_rare |= Variations(found).is_late

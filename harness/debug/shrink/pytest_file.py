@@ -131,9 +131,10 @@ def _stored_plan(record: RunRecord, wanted: Wanted) -> bytes:
 
 
 def _source(sentence: str, options: dict[str, object], code: _Code) -> str:
+    """The text of a test's file: a comment with the violation, imports, options and the test."""
     # In the first two lines, Python would take a server's "decoding: x" for an encoding.
     comment = ["# harness shrink found:", "#"]
-    comment += [f"# {line}" for line in wrap(clean(sentence), 96)]
+    comment += [f"# {line}" for line in wrap(clean(sentence), width=96)]
     entries = [f"    {literal(name)}: {literal(value)}," for name, value in options.items()]
     blocks = (comment, code.imports, ["OPTIONS = {", *entries, "}"])
     head = "\n\n".join("\n".join(block) for block in blocks)
@@ -201,7 +202,8 @@ def _named(record: RunRecord, run: SystemRun) -> Iterator[tuple[str, list[NamedF
         if fault.began_ns is None:
             continue
         spec = specs.get(fault.id)  # The parts of a fault are not in the plan.
-        yield fault.id, named_faults(fault, spec, run.nemeses[spec.kind]) if spec else []
+        named = named_faults(fault, spec, run.nemeses[spec.kind]) if spec else []
+        yield fault.id, named
 
 
 def _read(file: Path) -> bytes:

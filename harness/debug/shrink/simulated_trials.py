@@ -61,7 +61,8 @@ class SimulatedTrials:
         Raises:
             SearchEnded: no more runs are allowed.
         """
-        if self.is_interrupted or self.is_over() or 0 < self.most <= self._tried:
+        has_all_runs = 0 < self.most <= self._tried
+        if self.is_interrupted or self.is_over() or has_all_runs:
             raise SearchEnded
         self._tried += 1
         began = time.monotonic()
@@ -73,6 +74,7 @@ class SimulatedTrials:
         return None
 
     def _run(self, plan: Plan, folder: Path) -> RunRecord | None:
+        """Simulates a plan in ``folder``. Returns None if the plan cannot run."""
         checkers = None if self.wanted.accepted_causes else [self.wanted.checker]
         try:
             run = prepare_again(plan)

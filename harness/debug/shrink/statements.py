@@ -28,6 +28,7 @@ OVERLAP_NS = SECOND // 5
 SLOWER_ELECTION = 3
 """A script waits for an election this many times as long as the run did."""
 SHORTEST_ELECTION_S = 2
+_READS_ON_ONE_LINE = 2
 
 
 class Begin(NamedTuple):
@@ -82,10 +83,11 @@ class Statements:
         self._numbers: Counter[str] = Counter()
 
     def __iter__(self) -> Iterator[str]:
+        """Yields the lines of the script, with pauses that keep the times of the run."""
         if self._elections:
             yield f"{', '.join(self._variables.values())} = system.nodes"
         events = sorted(self._events(), key=lambda timed: timed[0])
-        while events and isinstance(events[-1][1], Elected):
+        while events and isinstance(events[-1][1], Elected):  # No statement needs their leaders.
             events.pop()
         now_ns = 0
         for place, (at_ns, event) in enumerate(events):
@@ -103,10 +105,13 @@ class Statements:
         yield from self._final_check()
 
     def _final_check(self) -> Iterator[str]:
+        """Yields the lines of the call ``system.check``, with the final reads of the run."""
         final = (done.call for done in self._record.history.operations if done.final)
-        calls = [call for call, same in groupby(final) for call in _once_if_read(call, list(same))]
+        calls: list[Call] = []
+        for call, repetitions in groupby(final):
+            calls += _once_if_read(call, list(repetitions))
         reads = [f"({_arguments(call)})" for call in calls]
-        if len(reads) <= 2:
+        if len(reads) <= _READS_ON_ONE_LINE:
             yield f"system.check({', '.join(reads)})"
             return
         yield "system.check("
@@ -123,8 +128,8 @@ class Statements:
             yield fault.start_ns, Begin(fault)
             yield end_ns, End(fault)
         for since_ns, elected in self._elections:
-            causes = (at_ns + 1 for at_ns in changes_ns if at_ns < elected.at_ns)
-            yield max([since_ns, *causes]), elected
+            after_changes_ns = (at_ns + 1 for at_ns in changes_ns if at_ns < elected.at_ns)
+            yield max([since_ns, *after_changes_ns]), elected
         for done in self._record.history.operations:
             if not done.final:
                 yield done.start, done
@@ -136,7 +141,7 @@ class Statements:
         return max(replacing, default=fault.end_ns) + 1
 
     def _handle_of(self, sent: Operation) -> str:
-        """The beginning of an assignment, if a later fault must wait for this write."""
+        """Returns ``"write_1 = "`` or the like if a later fault must wait for this write."""
         precedes_fault = any(end_of(sent) <= fault.start_ns for fault in self._faults)
         if not (precedes_fault and is_owed(self._record, sent)):
             return ""
@@ -151,7 +156,10 @@ class Statements:
             yield f"{name}.result()"
 
     def _deposed(self, elected: Elected) -> str:
-        """The last leader, if a fault has taken it away. Then any fix must elect another one."""
+        """The leader before an election, if the faults have spared a majority without it.
+
+        Then even a fixed system must elect another node. Otherwise the result is empty.
+        """
         leaders = [span for span in self._record.roles if span.role == LEADER]
         earlier = [span for span in leaders if span.start < elected.at_ns]
         faults = [fault for fault in self._record.faults if fault.in_force(elected.at_ns)]
@@ -164,7 +172,7 @@ class Statements:
         return last if has_majority and last not in spared else ""
 
     def _statement(self, event: Event, now_ns: int, next_ns: int | None) -> tuple[str, int]:
-        """The statement for an event, and the time of the run at which it returns."""
+        """The statement for an event, and the run's time until which it waits, or else 0."""
         match event:
             case Begin(fault):
                 return self._injection(fault), 0
@@ -175,7 +183,7 @@ class Statements:
         return self._call(event, next_ns)
 
     def _injection(self, fault: NamedFault) -> str:
-        """Gives the fault a variable, such as ``kill`` or ``kill_2``."""
+        """The statement that injects a fault, and assigns it to a variable such as ``kill_2``."""
         family = fault.name.family
         self._numbers[family] += 1
         handle = re.sub(r"\W", "_", family)
@@ -185,7 +193,7 @@ class Statements:
         return f"{handle} = system.inject({self._fault(fault.name)})"
 
     def _election(self, leader: str, took_ns: int) -> str:
-        """Waits for a leader among the nodes that are like the one of the run."""
+        """The statement that waits for a leader among the nodes with the faults of ``leader``."""
         past = self._pasts[leader]
         alike = [node for node in self._pasts if node != leader and self._pasts[node] == past]
         names = ", ".join(self._node(node) for node in (leader, *alike))
@@ -194,7 +202,10 @@ class Statements:
         return f"{names} = {call}" if alike else call
 
     def _call(self, done: Operation, next_ns: int | None) -> tuple[str, int]:
-        """The script waits for the answer only if it came before the next event."""
+        """The statement for a call, and the run's time until which it waits, or else 0.
+
+        The script waits for the answer only if it came before the next event.
+        """
         node = self._node((done.node or "").removesuffix(OR_PEER))
         end_ns = None if done.outcome is Outcome.INFO else done.end
         if end_ns is None or (next_ns is not None and next_ns < end_ns):
@@ -206,20 +217,23 @@ class Statements:
         return self._variables[node] if self._elections else literal(node)
 
     def _fault(self, name: FaultName) -> str:
-        """The name as code: an f-string if nodes are variables. Notes it in their pasts."""
+        """Returns the name of a fault as Python code.
+
+        If nodes are variables, it is an f-string, and the fault joins the pasts of its nodes.
+        """
         sides = [side.split("+") for side in name.aim.split("/")] if name.aim else []
         if not (self._elections and sides):
             return literal(str(name))
-        for number, side in enumerate(sides):
+        for side_number, side in enumerate(sides):
             for node in side:
-                self._pasts[node] += ((name, number),)
+                self._pasts[node] += ((name, side_number),)
         aim = "/".join("+".join(f"{{{self._node(node)}}}" for node in side) for side in sides)
         head = str(name._replace(aim="")).replace("{", "{{").replace("}", "}}")
         return "f" + literal(f"{head}@{aim}")
 
 
 def _elections(record: RunRecord) -> Iterator[tuple[int, Elected]]:
-    """Each new leader, after the last time at which it was known not to lead."""
+    """Yields each election, with the last time at which its winner was known not to lead."""
     by_node = sorted(record.roles, key=lambda span: (span.node, span.start))
     for node, spans in groupby(by_node, key=lambda span: span.node):
         first, *later = spans

@@ -106,7 +106,7 @@ class TrialLog:
         return rate_of(self.of(plan))
 
     def key(self, plan: Plan) -> _Key:
-        """Is equal for plans that share their trials."""
+        """Returns what identifies a plan in this log. Plans with equal keys share their trials."""
         steps = needless_heal_removed(steps_in(plan, self.walk))
         other_faults = tuple(step.id for step in plan.schedule if step.id != self.walk)
         load = () if steps else (plan.spec.nemeses, plan.spec.time_limit_s)

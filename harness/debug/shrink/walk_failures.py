@@ -20,7 +20,7 @@ from harness.nemesis.walk.steps import read_steps, stride_of
 
 
 def with_walk(failure: FailedPlan, record: RunRecord, anomaly: Anomaly) -> FailedPlan:
-    """The failure with the last walk that began before it, and the steps that this one took."""
+    """Adds to a failure the last walk that began before it, and the steps until the violation."""
     walks = walks_of(record.faults)
     if not walks:
         return failure
@@ -39,9 +39,9 @@ def with_walk(failure: FailedPlan, record: RunRecord, anomaly: Anomaly) -> Faile
     )
     if rounds_in(failure.plan, walk.id) == 1 or not scenes:
         return failure
-    first_ns = min((call.start for call in named_by(record, anomaly)), default=scenes[-1].began_ns)
+    proof_ns = min((call.start for call in named_by(record, anomaly)), default=scenes[-1].began_ns)
     scenes = [replace(scene, step=planned[scene.step]) for scene in scenes]
-    return _of_one_round(failure, walk, scenes, first_ns)
+    return _of_one_round(failure, walk, scenes, proof_ns)
 
 
 def _of_one_round(
@@ -49,18 +49,20 @@ def _of_one_round(
 ) -> FailedPlan:
     """The failure with its given steps, as they went in the round that has led to the violation.
 
-    That is the round before the last one if the proof has begun by then.
+    That is the last round, or the one before it if the violation's first call began earlier, at
+    ``proof_ns``. Each round adds a stride to the numbers of the steps.
     """
     given = steps_in(failure.plan, walk.id)
     stride = stride_of(given)
-    offset = scenes[-1].step // stride * stride
+    last_round = scenes[-1].step // stride
+    offset = last_round * stride
     is_late = offset > 0
     if is_late and proof_ns < min(scene.began_ns for scene in scenes if scene.step >= offset):
         offset -= stride
     taken = read_steps(walk.took_effect.figures.get(STEPS, ()))
     steps = [step for step in taken if step.number < stride]
     if is_late:
-        went = {step.number - offset: step for step in taken}
-        steps = [went.get(step.number, step).but(number=step.number) for step in given]
+        in_round = {step.number - offset: step for step in taken}
+        steps = [in_round.get(step.number, step).but(number=step.number) for step in given]
         failure = replace(failure, likely=())
     return replace(failure, plan=with_steps(failure.plan, walk.id, steps), offset=offset)

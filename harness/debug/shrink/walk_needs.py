@@ -70,7 +70,7 @@ def _compared(failed: int, whole: Rate, changed: Rate, *, hopes: bool) -> _Outco
         failed += whole.pending
         tried += whole.pending
     if changed.failed or passed < FEWEST_PASSES:
-        return _Outcome(1)
+        return _Outcome(chance=1)
     return _Outcome(chance_of_none(failed, tried, passed), passed)
 
 
@@ -91,19 +91,24 @@ class Needs:
         }
 
     def _tests_of(self, step: Step) -> Iterator[_Test]:
-        """Those with a milder form, and at last the one without the step."""
+        """Yields a test for each milder form of a step, and at last the test without the step."""
         yield from (_Test(plan, step, milder) for milder, plan in self._varied.softer(step))
         yield _Test(self._varied.without(step), step)
 
     def _number(self, step: Step) -> int:
-        """Its number in the story of the reduced run, in the round with the violation if it can."""
+        """The number of a step in the reduced run's story, or 0 if the story lacks it.
+
+        The round with the violation is preferred to the first round.
+        """
         taken = self.failure.before_violation
-        planned = (self.failure.offset + step.number, step.number)
-        return next((taken.index(number) + 1 for number in planned if number in taken), 0)
+        for planned in (self.failure.offset + step.number, step.number):
+            if planned in taken:
+                return taken.index(planned) + 1
+        return 0
 
     @property
     def _measured(self) -> Variations:
-        """The time may have ended before a repetition with several rounds."""
+        """The variations that give the rate: with one round, if no run with several has counted."""
         has_runs = self._trials.counts(self._varied.same()).tried
         return self._varied if has_runs else Variations(self.failure)
 
@@ -133,12 +138,16 @@ class Needs:
         return None
 
     def _has_room(self, test: _Test) -> bool:
-        """One failure ends a test, so its further runs wait until the first one has passed."""
+        """Whether a test may begin a run. Until one has passed, it gets only one at a time."""
         counts = self._trials.counts(test.plan)
         return bool(counts.passed) or not counts.pending
 
     def _due(self) -> Iterator[_Test]:
-        """The tests that need further runs: those of syncs, one of each step, and then all."""
+        """Yields the tests that need further runs, the most urgent first.
+
+        The tests of syncs come first. Then follows one test for each step that has no proof yet,
+        and at last all tests whose results could become more certain.
+        """
         if not self.missing_sync:
             for fix in self._fixes.values():
                 if not self._has_failed(fix) and self._is_open(fix, VERY_UNLIKELY):
@@ -163,9 +172,14 @@ class Needs:
     def _possible(self, step: Step) -> list[_Test]:
         """The tests that can still show that a step is needed."""
         tests = self._tests[step]
-        if self._has_failed(tests[-1]):
+        if self._is_needless(step):
             return []
         return [test for test in tests if not self._has_failed(test)]
+
+    def _is_needless(self, step: Step) -> bool:
+        """Whether a run without this step has failed too."""
+        *_, without_step = self._tests[step]
+        return self._has_failed(without_step)
 
     def _has_failed(self, test: _Test) -> bool:
         return bool(self._trials.counts(test.plan).failed)
@@ -179,7 +193,10 @@ class Needs:
         return self._outcome(test).chance
 
     def _outcome(self, test: _Test, *, hopes: bool = False) -> _Outcome:
-        """The stronger of two comparisons. If it ``hopes``, pending runs support the claim."""
+        """Compares a test with the repetitions, and with larger runs. Returns the clearer result.
+
+        With ``hopes``, pending runs count as if they supported the claim.
+        """
         trials = self._trials
         whole = trials.counts(self._varied.same())
         changed = trials.counts(test.plan)
@@ -197,7 +214,7 @@ class Needs:
         with_step = self._trials.with_all_of(self._varied.same())
         without = self._trials.with_all_of(test.plan, lacking=test.step)
         if any(trial.is_chosen for trial in without):  # It has failed without the step.
-            return _Outcome(1)
+            return _Outcome(chance=1)
         failed_at_once = sum(trial.is_prompt and not trial.is_chosen for trial in with_step)
         return _compared(failed_at_once, rate_of(with_step), rate_of(without), hopes=hopes)
 
@@ -220,7 +237,7 @@ class Needs:
         return f"It needs {', and then '.join(needed)}." if needed else ""
 
     def _name(self, step: Step) -> str:
-        """A needed step may have details that no test has shown to matter."""
+        """Names a needed step, with a caveat if the tests leave open which form of it is enough."""
         milder = (test for test in self._possible(step) if test.milder)
         has_untested_form = any(self._chance(test) > UNLIKELY for test in milder)
         name = f"step {self._number(step)}"
@@ -241,9 +258,9 @@ class Needs:
             yield f"When the disk added the missing sync, {self._passes(self._fixes[sync])}."
         untested: list[int] = []
         needless: list[int] = []
-        for step, tests in self._tests.items():
+        for step in self._tests:
             number = self._number(step)
-            if self._has_failed(tests[-1]):
+            if self._is_needless(step):
                 needless.append(number)
                 continue
             yield from self._evidence_for(step)
@@ -255,6 +272,7 @@ class Needs:
             yield f"There were too few runs to tell whether it needs step {_either(untested)}."
 
     def _evidence_for(self, step: Step) -> Iterator[str]:
+        """Yields sentences about the forms of a step that have failed, and about its proofs."""
         name = f"step {self._number(step)}"
         if enough := [self._varied.subject(milder) for milder in self._enough(step)]:
             yield f"A run failed too when {name} was only {', or '.join(enough)}."
@@ -283,7 +301,7 @@ def _is_short(rate: Rate) -> bool:
 
 
 def _rank(step: Step) -> tuple[bool, int]:
-    """The time may not suffice for all steps. Late ones that harm a server say the most."""
+    """Sorts the steps that harm a server first, and among these the latest, which say the most."""
     only_hits_links = step.ways <= {HOLD, CUT, RESET}
     return only_hits_links, -step.number
 

@@ -85,12 +85,13 @@ class WalkProposer:
         return self.has_failed and self.varied.is_rare
 
     def _candidates(self) -> Iterator[_Candidate]:
+        """Yields the plans in the order of their trials. A plan comes again for a further run."""
         varied = self.varied
         if not varied.steps:  # A run that was cut short has none.
             yield _Candidate("recorded steps", varied.failure.plan, self.each)
             return
         if varied.failure.plan.simulated:
-            yield _Candidate("no walk", varied.only(()), 1)
+            yield _Candidate("no walk", varied.only(()), runs=1)
         if self.has_failed:
             yield from self._repetition()
         else:
@@ -109,7 +110,10 @@ class WalkProposer:
             yield _Candidate(REPETITION, same, len(self.trials.of(same)) + 1)
 
     def _guesses(self) -> list[_Candidate]:
-        """Each guess gets about the same time, so a short one is repeated before a long one."""
+        """Returns the plans with guessed steps, in the order of the time that their runs take.
+
+        So a short guess may be repeated before a long one gets its first run.
+        """
         varied = self.varied
         guesses = [
             [step for step in varied.steps if step.number in numbers]
@@ -154,7 +158,10 @@ class WalkProposer:
             yield "fewer nodes", plan
 
     def _simpler(self) -> Iterator[Plan]:
-        """A rare violation keeps all details, because they may make it more likely."""
+        """Yields the plans in which one step is simpler.
+
+        A rare violation gets none, because the details of its steps may make it more likely.
+        """
         if self._is_rare:
             return
         forms = self.varied.softer if self.keeps_rate else self.varied.simpler
@@ -177,6 +184,7 @@ class WalkProposer:
         return chances
 
     def _prior_chances(self) -> dict[Step, float]:
+        """The chance that each step is needed, before any trial. Suspected steps get more."""
         steps = self.varied.steps
         likely = self.varied.failure.likely
         suspected = likely[0] if likely and likely[0] else [step.number for step in steps]

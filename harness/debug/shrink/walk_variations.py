@@ -70,7 +70,7 @@ class Variations:
         return with_steps(self.failure.plan, self.failure.walk, taken, rounds)
 
     def _without_walk(self) -> Plan:
-        """The load ends in the second of the violation."""
+        """The plan without the walk. Its load ends at the first full second after the violation."""
         plan = self.failure.plan
         schedule = tuple(planned for planned in plan.schedule if planned.id != self.failure.walk)
         spec = replace(plan.spec, time_limit_s=float(self.failure.at_ns // SECOND + 1))
@@ -108,7 +108,7 @@ class Variations:
         return any(POWER in step.ways and not _is_idle(step) for step in self.steps)
 
     def fewer_faults(self) -> Iterator[Plan]:
-        """Without all faults beside the walk, and then without each of them."""
+        """Yields the plan with only the walk, and then the plans that lack one other fault each."""
         plan = self.failure.plan
         others = [planned for planned in plan.schedule if planned.id != self.failure.walk]
         if not others:
@@ -119,12 +119,13 @@ class Variations:
             yield replace(plan, schedule=schedule)
 
     def fewer_nodes(self) -> Iterator[Plan]:
-        """With three nodes. The first leader stays, with the two that keep the most steps."""
+        """Yields plans with three nodes: the first leader, and two that keep the most steps."""
         plan = self.failure.plan
         if not has_equal_nodes(plan) or len(plan.nodes) <= Walk.least_nodes:
             return
-        others = combinations(range(1, len(plan.nodes)), Walk.least_nodes - 1)
-        guesses = [_moved(self._before_violation, (0, *kept)) for kept in others]
+        leader, *followers = range(len(plan.nodes))
+        choices = combinations(followers, Walk.least_nodes - 1)
+        guesses = [_moved(self._before_violation, (leader, *kept)) for kept in choices]
         guesses.sort(key=len, reverse=True)
         while len(plan.nodes) > Walk.least_nodes:
             plan = without_node(plan, plan.nodes[-1])
