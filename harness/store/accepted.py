@@ -29,6 +29,7 @@ HEAD = """\
 _KEYS = {field.name.replace("_", "-"): field.name for field in fields(AcceptedEntry)}
 _OF_FAULTS = ("faults", "nemeses", "found-with", "avoid")
 _IDS = ("id", "guess", "tested-cause")
+_LIST_FIELDS = (*SCOPE, "found_with", "added_syncs", "avoid", "suspects")
 
 
 def accepted_for(config: Path | str = "") -> Accepted:
@@ -50,10 +51,17 @@ def add_entries(entries: Sequence[AcceptedEntry]) -> None:
     """
     path = Path(FILE)
     before = _text(path)
-    end = "\r\n" if "\r\n" in before else "\n"
-    start = HEAD if not before.strip("\ufeff \r\n") else "" if before.endswith("\n") else "\n"
-    text = before + "\n".join([start, *(entry.text() for entry in entries)]).replace("\n", end)
-    _entries(before, path)
+    line_end = "\r\n" if "\r\n" in before else "\n"
+    is_blank = not before.strip("\ufeff \r\n")
+    if is_blank:
+        start = HEAD
+    elif before.endswith("\n"):
+        start = ""
+    else:
+        start = "\n"
+    added = "\n".join([start, *(entry.text() for entry in entries)])
+    text = before + added.replace("\n", line_end)
+    _entries(before, path)  # Reports an existing mistake with its own message.
     try:
         _entries(text, path)
     except UsageError:
@@ -78,6 +86,7 @@ def with_symptom(entry: AcceptedEntry, anomaly: Anomaly, symptom: str) -> Accept
 
 
 def _text(path: Path) -> str:
+    """Returns the content of the user's file, or an empty text if the file does not exist."""
     if not os.path.lexists(path):
         return ""
     if not path.is_file():
@@ -95,6 +104,7 @@ def _text(path: Path) -> str:
 
 
 def _entries(text: str, path: Path) -> list[AcceptedEntry]:
+    """Parses and checks the TOML text of the file. Error messages begin with ``path``."""
     try:
         tables = tomllib.loads(text.removeprefix("\ufeff"))
     except (ValueError, RecursionError) as error:
@@ -110,25 +120,29 @@ def _entries(text: str, path: Path) -> list[AcceptedEntry]:
 
 
 def _entry(table: Mapping[str, Any], where: str) -> AcceptedEntry:
-    """An unknown key is an error, because a misspelt limit would accept too much."""
+    """Checks one table of the file, and converts it to an entry.
+
+    An unknown key is an error, because a misspelt limit would accept too much.
+    """
     values: dict[str, Any] = {}
     for key, value in table.items():
         if key not in _KEYS:
             raise UsageError(f"{where}: {unknown('key', key[:40], _KEYS)}")
-        if _KEYS[key] in (*SCOPE, "found_with", "added_syncs", "avoid", "suspects"):
+        if _KEYS[key] in _LIST_FIELDS:
             values[_KEYS[key]] = _items(key, value, where)
         elif isinstance(value, str):
             values[_KEYS[key]] = value.strip().lower() if key in _IDS else value
         else:
             raise UsageError(f"{where}: {key} must be a text in quotes.")
     for key in _IDS:
-        if (key == "id" or key in table) and not ID.fullmatch(values.get(_KEYS[key], "")):
+        is_expected = key == "id" or key in table
+        if is_expected and not ID.fullmatch(values.get(_KEYS[key], "")):
             words = f"{key} must be the {ID_LENGTH} letters and digits that name the finding"
             raise UsageError(f"{where}: {words}.")
     if not values.get("reason", "").strip():
         raise UsageError(f'{where}: Say why {values["id"]} is accepted, with reason = "…".')
     harms = [harm.value for harm in Harm]
-    if values.get("harm", harms[0]) not in harms:
+    if "harm" in values and values["harm"] not in harms:
         raise UsageError(f"{where}: {unknown('harm', values['harm'][:40], harms)}")
     if "rate" in values and not _is_rate(values["rate"]):
         raise UsageError(f'{where}: rate must be a share of runs, such as "2/5".')
@@ -141,8 +155,9 @@ def _is_rate(text: str) -> bool:
 
 
 def _items(key: str, value: object, where: str) -> tuple[Any, ...]:
+    """Checks the value of a key that takes a list. A single value counts as a list of one."""
     items: list[Any] = value if isinstance(value, list) else [value]
-    kind, words = (int, "numbers") if key == "nodes" else (str, "texts in quotes")
-    if not items or not all(type(item) is kind and item for item in items):
-        raise UsageError(f"{where}: {key} must be a list of one or more {words}.")
+    item_type, expected = (int, "numbers") if key == "nodes" else (str, "texts in quotes")
+    if not items or not all(type(item) is item_type and item for item in items):
+        raise UsageError(f"{where}: {key} must be a list of one or more {expected}.")
     return tuple(map(todays_faults, items) if key in _OF_FAULTS else items)

@@ -24,15 +24,15 @@ def set_checklist(
 
 
 def checklist(db: sqlite3.Connection, suite: int) -> Checklist:
-    """Later versions may have further rows."""
+    """Reads the checklist of a suite. Leaves out unknown rows, which a later version may add."""
     query = "select allowed, needed_budget_s from checklists where suite = ?"
     allowed, needed_budget_s = db.execute(query, (suite,)).fetchone() or ("", 0.0)
     query = (
         "select name, sum(visits) from points join combinations on number = combination "
         "where suite = ? and kind = ? group by name"
     )
-    counts, assertions, alarms = (
-        dict(db.execute(query, (suite, kind))) for kind in (CHECKLIST, ASSERTION, ALARM)
-    )
+    counts = dict(db.execute(query, (suite, CHECKLIST)))
+    assertions = dict(db.execute(query, (suite, ASSERTION)))
+    alarms = dict(db.execute(query, (suite, ALARM)))
     known = unwaived((row for row in allowed.split() if row in ROWS), counts)
     return Checklist(counts, known, assertions, alarms, needed_budget_s)

@@ -49,6 +49,7 @@ class StoredCopies:
 
     @cached_property
     def _copies(self) -> Copies | None:
+        """The copies that the disks have seen, or those in the traces if the run has no marks."""
         record = self.record
         if not (record.plan and (record.folder / MARKS_FILE).exists()):
             return copies_in_traces(record)

@@ -44,22 +44,31 @@ def digest(folder: Path) -> str:
 
 
 def _hash(folder: Path, *, every_byte: bool) -> str:
-    """Usually leaves out sentences, effects and messages, as the stored digests of runs do."""
+    """Hashes the recorded files of a run.
+
+    Unless ``every_byte`` is set, it leaves out the sentences, effects and lessons of faults, and
+    the messages in traces. The stored digests of runs leave them out too.
+    """
     files = {name: folder / name for name in (HISTORY, FAULTS, SAMPLES)}
     files |= {f"trace/{node}": path for node, path in find_traces(folder).items()}
-    files |= {f"clock/{it.parent.name}": it for it in (folder / NODES).glob(f"*/{READINGS}")}
-    whole = hashlib.sha256()
+    files |= {
+        f"clock/{readings.parent.name}": readings
+        for readings in (folder / NODES).glob(f"*/{READINGS}")
+    }
+    hasher = hashlib.sha256()
     for name, path in sorted(files.items()):
         content = path.read_bytes() if path.exists() else b""
         if name == FAULTS and not every_byte:
-            content = _SENTENCE.sub(b"", _EFFECTS.sub(rb"\1", _LESSONS.sub(b"", content)))
+            content = _LESSONS.sub(b"", content)
+            content = _EFFECTS.sub(rb"\1", content)
+            content = _SENTENCE.sub(b"", content)
             content = as_hashed(content, _plan_version(folder))
         elif name.startswith("trace/") and not every_byte:
             content = without_messages(content)
         # Without the lengths, bytes could move from one file to the next unnoticed.
-        whole.update(f"{name} {len(content)}\n".encode())
-        whole.update(content)
-    return whole.hexdigest()
+        hasher.update(f"{name} {len(content)}\n".encode())
+        hasher.update(content)
+    return hasher.hexdigest()
 
 
 def _plan_version(folder: Path) -> object:
@@ -73,8 +82,11 @@ def require_whole(folder: Path) -> None:
     meta = load_meta(folder)
     stored = load_judgement(folder)
     require_sizes(folder, meta)
-    for name in (name for name in (META, PLAN) if stored and not (folder / name).exists()):
-        raise damaged(folder, f"{name} is missing")
+    if not stored:
+        return
+    for name in (META, PLAN):
+        if not (folder / name).exists():
+            raise damaged(folder, f"{name} is missing")
     # Earlier versions stored no sizes.
-    if stored and stored.digest and meta.sizes is None and stored.digest != digest(folder):
+    if stored.digest and meta.sizes is None and stored.digest != digest(folder):
         raise damaged(folder, "its recorded data has changed since its verdict")

@@ -72,7 +72,10 @@ class _Failed:
     finding: Finding | None = None
 
     def showing(self, row: Row) -> _Failed:
-        """Only the finding in the headline was shrunk."""
+        """Returns this run as an example of the finding in ``row``.
+
+        Only the finding in the headline keeps the run's shape, because no other one was shrunk.
+        """
         example = row.example(self.spec)
         shape = self.shape if row.finding.witness.has_headline else ""
         return replace(self, example=example, kind=row.kind, shape=shape, finding=row.finding)
@@ -101,14 +104,18 @@ class _Found:
     group: Bucket | None = None
 
     def continues(self, earlier: _Found, *, is_same_release: bool) -> bool:
+        """Whether this is the same failure as one that an earlier suite found."""
         if not (self.group and earlier.group):
             return _name(self.runs[0]) == _name(earlier.runs[0])
         if self.runs[0].system != earlier.runs[0].system:
             return False
         if self.group.continues(earlier.group):
             return True
-        now, then = ({run.kind for run in found.runs} for found in (self, earlier))
-        return not is_same_release and was_stored_as(self.group, now, earlier.group, then)
+        if is_same_release:
+            return False
+        kinds = {run.kind for run in self.runs}
+        earlier_kinds = {run.kind for run in earlier.runs}
+        return was_stored_as(self.group, kinds, earlier.group, earlier_kinds)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,21 +128,26 @@ class _Suite:
 
     def tally(self, runs: Sequence[_Failed], specs: set[RunSpec]) -> Tally:
         """Counts how often a failure with these ``runs`` occurred with ``specs``."""
-        found = [it for it in runs if it.spec in specs]
-        total = sum(self.conclusive[it] for it in specs)
-        total += sum(it.word != _BROKEN for it in found)
-        return Tally(self.tested, min((it.at for it in runs), default=""), len(found), total)
+        failed = [run for run in runs if run.spec in specs]
+        conclusive = sum(self.conclusive[spec] for spec in specs)
+        failed_without_verdict = sum(run.word != _BROKEN for run in failed)
+        return Tally(
+            tested=self.tested,
+            at=min((run.at for run in runs), default=""),
+            found=len(failed),
+            runs=conclusive + failed_without_verdict,
+        )
 
     def runs_of(self, later: _Found, tested: Tested | None) -> list[_Failed]:
         """The runs of this suite that had the failure of a later suite, each of them once."""
-        is_same = bool(self.tested and tested and self.tested.harness == tested.harness)
-        found = {
+        is_same_release = bool(self.tested and tested and self.tested.harness == tested.harness)
+        by_seed = {
             (run.combination, run.example.spec.seed): run
             for earlier in self.failures
-            if later.continues(earlier, is_same_release=is_same)
+            if later.continues(earlier, is_same_release=is_same_release)
             for run in earlier.runs
         }
-        return [*found.values()]
+        return [*by_seed.values()]
 
 
 def failures(
@@ -164,22 +176,24 @@ def _failure(found: _Found, began: Origin, combinations: Mapping[int, Combinatio
     bucket = found.group
     cause = bucket.cause if bucket else ""
     ranked = sorted(runs, key=lambda run: run.rank(cause))
-    first = ranked[0]
+    best = ranked[0]
     findings = [run.finding for run in runs if run.finding]
     symptoms = Counter(finding.symptom for finding in findings)
-    shapes = Counter(run.shape for run in runs if run.shape and run.harm_rank == first.harm_rank)
-    numbers = {run.combination for run in runs}
+    shapes = Counter(run.shape for run in runs if run.shape and run.harm_rank == best.harm_rank)
+    failed_combinations = {run.combination for run in runs}
     return SuiteFailure(
-        system=first.system,
-        word=first.word,
+        system=best.system,
+        word=best.word,
         cause=cause,
         symptoms=dict(symptoms.most_common()) if bucket else {},
-        kind=first.kind,
+        kind=best.kind,
         shape=max(shapes, key=shapes.__getitem__, default=""),
-        seen=tuple(place for place, number in enumerate(combinations) if number in numbers),
-        share=Share(len(runs), _such_runs(first.word, numbers, combinations)),
+        seen=tuple(
+            place for place, number in enumerate(combinations) if number in failed_combinations
+        ),
+        share=Share(len(runs), _such_runs(best.word, failed_combinations, combinations)),
         origin=began,
-        first=first.example,
+        first=best.example,
         quickest=min(runs, key=lambda run: (not run.shape, run.found_s)).example,
         finding=bucket.finding if bucket else None,
         shown=tuple(bucket.shown if bucket else findings[:1]),
@@ -188,18 +202,19 @@ def _failure(found: _Found, began: Origin, combinations: Mapping[int, Combinatio
 
 
 def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combination]) -> int:
-    """The runs of the combinations that failed.
+    """Counts the runs that could have shown a failure with the outcome ``word``.
 
-    A combination that the suite chose often has only its failed run. So those with the same faults
-    count too, or a rare failure would seem certain. A run without a verdict does not show that a
-    violation is absent.
+    These are the runs of the ``failed`` combinations. A combination that the suite chose often has
+    only its failed run. So chosen combinations with the same faults count too, or a rare failure
+    would seem certain. For a violation, only the runs with a verdict count.
     """
-    faults = {combinations[it].spec.asked_nemeses for it in failed}
-    return sum(
-        it.conclusive if word == _BROKEN else it.done
-        for number, it in combinations.items()
-        if number in failed or (not it.planned and it.spec.asked_nemeses in faults)
-    )
+    faults = {combinations[number].spec.asked_nemeses for number in failed}
+    runs = 0
+    for number, combination in combinations.items():
+        is_chosen = not combination.planned
+        if number in failed or (is_chosen and combination.spec.asked_nemeses in faults):
+            runs += combination.conclusive if word == _BROKEN else combination.done
+    return runs
 
 
 def _name(run: _Failed) -> tuple[str, str, str]:
@@ -209,9 +224,9 @@ def _name(run: _Failed) -> tuple[str, str, str]:
 
 def _failed_runs(db: sqlite3.Connection, suite: int) -> Iterator[_Failed]:
     """Each failed run in order of time, once for each of its findings."""
-    shown = defaultdict[tuple[int, int], list[Row]](list)
+    rows_by_run = defaultdict[tuple[int, int], list[Row]](list)
     for row in rows(db, suite, accepted=False):
-        shown[row.combination, row.seed].append(row)
+        rows_by_run[row.combination, row.seed].append(row)
     query = (
         "select c.spec, r.seed, r.sentence, r.folder, c.number, c.system, r.word, r.kind, r.at, "
         f"r.shape, ifnull(r.found_s, 0) {RUNS} where c.suite = ? and (r.kind != '' or r.word = ?) "
@@ -220,24 +235,27 @@ def _failed_runs(db: sqlite3.Connection, suite: int) -> Iterator[_Failed]:
     for text, seed, sentence, folder, *fields in db.execute(query, (suite, _BROKEN)):
         spec = _public_spec_of(text)
         run = _Failed(spec, Example(replace(spec, seed=seed), sentence, folder), *fields)
-        yield from [*map(run.showing, shown[run.combination, seed])] or [run]
+        if finding_rows := rows_by_run[run.combination, seed]:
+            yield from [run.showing(row) for row in finding_rows]
+        else:
+            yield run
 
 
 def _grouped(runs: Sequence[_Failed]) -> Iterator[_Found]:
     """Divides the runs of one system that have a violation into failures."""
     with_gists = [(run, gist(run.finding)) for run in runs if run.finding]
-    firsts: dict[object, Finding] = {}
+    first_of_gist: dict[object, Finding] = {}
     for run, key in with_gists:
         assert run.finding
-        firsts.setdefault(key, run.finding)
-    for bucket in each_id_once(group(firsts.values())):
+        first_of_gist.setdefault(key, run.finding)
+    for bucket in each_id_once(group(first_of_gist.values())):
         gists = set(map(gist, bucket.shown))
-        own = [run for run, key in with_gists if key in gists]
-        yield _Found(_each_run_once(own, bucket.cause), bucket)
+        bucket_runs = [run for run, key in with_gists if key in gists]
+        yield _Found(_each_run_once(bucket_runs, bucket.cause), bucket)
 
 
 def _each_run_once(runs: Sequence[_Failed], cause: str) -> list[_Failed]:
-    """If a run shows a failure twice, its better example counts."""
+    """Removes repeated runs. If a run shows a failure twice, its better example stays."""
     best: dict[tuple[int, int], _Failed] = {}
     for run in runs:
         key = run.combination, run.example.spec.seed
@@ -247,6 +265,7 @@ def _each_run_once(runs: Sequence[_Failed], cause: str) -> list[_Failed]:
 
 
 def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
+    """Reads the failed runs of a suite, groups them into failures, and counts conclusive runs."""
     violations = defaultdict[str, list[_Failed]](list)
     others = defaultdict[object, list[_Failed]](list)
     for run in _failed_runs(db, suite):

@@ -63,7 +63,7 @@ def _figures(text: str) -> RunFigures:
 
 
 def measured_before(db: sqlite3.Connection, suite: int) -> tuple[Measured, ...]:
-    """The same for the last earlier suite that has tested one of the same systems."""
+    """The runs with figures of the last earlier suite that tested one of the same systems."""
     query = (
         "select max(suite) from combinations where suite < :suite "
         "and system in (select system from combinations where suite = :suite)"

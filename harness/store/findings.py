@@ -115,11 +115,12 @@ def accepted_findings(
     for row in rows(db, suite, accepted=True):
         by_id[row.finding.id].append(row)
     found = []
-    for shown in by_id.values():
-        first = min(shown, key=lambda row: (not row.folder, not row.finding.is_tested))
-        numbers = {row.combination for row in shown}
-        seen = tuple(place for place, number in enumerate(combinations) if number in numbers)
-        count = len({(row.combination, row.seed) for row in shown})
+    for finding_rows in by_id.values():
+        # The example is a kept run if possible, and then one with a tested cause.
+        first = min(finding_rows, key=lambda row: (not row.folder, not row.finding.is_tested))
+        numbers = {row.combination for row in finding_rows}
+        positions = tuple(place for place, number in enumerate(combinations) if number in numbers)
+        run_count = len({(row.combination, row.seed) for row in finding_rows})
         example = first.example(combinations[first.combination].spec)
-        found.append(AcceptedRuns(first.finding, count, seen, example))
+        found.append(AcceptedRuns(first.finding, run_count, positions, example))
     return tuple(sorted(found, key=lambda one: one.finding.harm.rank))

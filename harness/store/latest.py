@@ -29,7 +29,7 @@ def require_own_latest(out: Path) -> None:
 def point_to_latest(out: Path, path: Path) -> None:
     """Replaces the link in one step, so that it always exists."""
     if may_replace(out / LATEST, _LINK):
-        half = out / f".{LATEST}.{os.getpid()}"
-        half.unlink(missing_ok=True)
-        half.symlink_to(path.relative_to(out), target_is_directory=True)
-        half.replace(out / LATEST)
+        temporary = out / f".{LATEST}.{os.getpid()}"
+        temporary.unlink(missing_ok=True)
+        temporary.symlink_to(path.relative_to(out), target_is_directory=True)
+        temporary.replace(out / LATEST)

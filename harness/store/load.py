@@ -63,6 +63,8 @@ from harness.store.upgrade.verdicts import completed, todays_verdict
 from harness.store.upgrade.walks import with_todays_steps
 
 HEADER_BYTES = 1 << 20
+_POINTS_PER_SKEW = 50
+_SHORTEST_STEP_NS = 10_000_000
 
 SILENT_S = 30.0
 """A run without a verdict counts as cut off if it has written nothing for this many seconds."""
@@ -103,6 +105,9 @@ def load_run(folder: Path) -> RunRecord:
         pairs = ((sample.at_ns, sample.statuses) for sample in samples)
         roles = roles_from_samples(pairs, nodes, duration_ns, faults)
     setup = _read(folder / SETUP, Setup)
+    wall_ns = setup.wall_ns if setup else None
+    if samples:
+        wall_ns = samples[0].true_wall_ns - samples[0].at_ns
     record = RunRecord(
         folder=folder,
         plan=plan and plan.allowed(False),  # Only the user gives this permission.
@@ -117,10 +122,7 @@ def load_run(folder: Path) -> RunRecord:
         clocks=_skews(faults, duration_ns) | _clocks(samples, nodes, machines),
         logs=read_tails(folder),
         read_logs=partial(read_logs, folder, origin_ns),
-        wall_ns=next(
-            (sample.true_wall_ns - sample.at_ns for sample in samples),
-            setup.wall_ns if setup else None,
-        ),
+        wall_ns=wall_ns,
         noticed=meta.noticed,
         digest=judgement.digest if judgement else "",
         model=header.model,
@@ -160,11 +162,12 @@ def list_run(folder: Path) -> Listed:
     """A short summary of a run. If the run's files are damaged, the summary says how."""
     try:
         judgement = load_judgement(folder) if is_run_folder(folder) else None
-        require_sizes(folder, meta := load_meta(folder))
+        meta = load_meta(folder)
+        require_sizes(folder, meta)
         if judgement is None:
             phase = meta.phases[-1].name if meta.phases else "set-up"
-            newest = max(path.stat().st_mtime for path in folder.iterdir())
-            if time.time() - newest < SILENT_S:
+            last_written_s = max(path.stat().st_mtime for path in folder.iterdir())
+            if time.time() - last_written_s < SILENT_S:
                 return Listed(folder, "running", phase)
             return Listed(folder, "unfinished", f"cut off in phase {phase}, before the checks")
     except (HarnessError, OSError) as error:
@@ -241,7 +244,7 @@ def load_faults(folder: Path, plan: Plan | None = None) -> tuple[FaultRecord, ..
     records = {line.record.id: line.record for line in lines}
     named = with_todays_kinds(records.values(), plan)
     faults = with_effects(sorted(named, key=lambda record: (record.asked_ns, record.id)))
-    return tuple(with_todays_steps(it, plan) if plan else it for it in faults)
+    return tuple(with_todays_steps(fault, plan) if plan else fault for fault in faults)
 
 
 def find_traces(folder: Path) -> dict[str, Path]:
@@ -250,7 +253,9 @@ def find_traces(folder: Path) -> dict[str, Path]:
     A trace from another machine counts only if there is a reading of the machine's clock.
     """
     homes = folder / NODES
-    remote = (it for it in homes.glob(f"*/{REMOTE_TRACE}") if _has_line(it.with_name(READINGS)))
+    remote = (
+        trace for trace in homes.glob(f"*/{REMOTE_TRACE}") if _has_line(trace.with_name(READINGS))
+    )
     return {path.parent.name: path for path in sorted((*homes.glob(f"*/{TRACE}"), *remote))}
 
 
@@ -381,16 +386,23 @@ def _clocks(
 
 
 def _skews(faults: Sequence[FaultRecord], last_ns: int) -> dict[str, tuple[tuple[int, int], ...]]:
-    """Clock offsets of servers that do not report their time, from the effects of faults."""
+    """Clock offsets of servers that do not report their time, from the effects of faults.
+
+    Each node has pairs of a time and an offset. The offset is 0 outside its skews.
+    """
     points: dict[str, dict[int, int]] = {}
-    for span in (it for fault in faults for it in fault.spans(Effect.CLOCK_SKEWED)):
-        if skew := span.skew:
-            end_ns = span.end_ns or last_ns
-            step_ns = max(skew.strobe_period_ns or (end_ns - span.start_ns) // 50, 10_000_000)
-            offsets = {
-                at: skew.offset_ns + round((skew.rate - 1) * n * step_ns) + n % 2 * skew.strobe_ns
-                for n, at in enumerate(range(span.start_ns, end_ns, step_ns))
-            }
-            for node in span.nodes:
-                points.setdefault(node, {0: 0, last_ns: 0}).update(offsets | {end_ns: 0})
-    return {node: tuple(sorted(it.items())) for node, it in sorted(points.items())}
+    spans = (span for fault in faults for span in fault.spans(Effect.CLOCK_SKEWED))
+    for span in spans:
+        if not (skew := span.skew):
+            continue
+        end_ns = span.end_ns or last_ns
+        step_ns = skew.strobe_period_ns or (end_ns - span.start_ns) // _POINTS_PER_SKEW
+        step_ns = max(step_ns, _SHORTEST_STEP_NS)
+        offsets: dict[int, int] = {}
+        for step, at_ns in enumerate(range(span.start_ns, end_ns, step_ns)):
+            drift_ns = round((skew.rate - 1) * step * step_ns)
+            jump_ns = skew.strobe_ns if step % 2 else 0
+            offsets[at_ns] = skew.offset_ns + drift_ns + jump_ns
+        for node in span.nodes:
+            points.setdefault(node, {0: 0, last_ns: 0}).update(offsets | {end_ns: 0})
+    return {node: tuple(sorted(by_time.items())) for node, by_time in sorted(points.items())}

@@ -27,8 +27,12 @@ def add_promises(db: sqlite3.Connection, combination: int, run: RunSummary) -> N
         return
     has_verdict = run.exit_code in (ExitCode.VALID, ExitCode.VIOLATION)
     for name, description, word in public(run.checks, redactor_for(run.spec)):
-        result = run.word if word == Verdict.VALID.value and not has_verdict else word
-        result = ACCEPTED if word == Verdict.INVALID.value and run.is_accepted else result
+        if word == Verdict.VALID.value and not has_verdict:
+            result = run.word
+        elif word == Verdict.INVALID.value and run.is_accepted:
+            result = ACCEPTED
+        else:
+            result = word
         db.execute(query, (combination, name, description, result))
 
 
@@ -37,10 +41,11 @@ def promises(db: sqlite3.Connection, suite: int) -> tuple[Promise, ...]:
     query = (
         "select system, name, description, word, sum(runs) from promises "
         "join combinations on number = combination where suite = ? "
-        "group by 1, 2, 3, 4 order by 1, 2, 3, 5 desc, word = 'invalid' desc, 4"
+        "group by system, name, description, word "
+        "order by system, name, description, sum(runs) desc, word = 'invalid' desc, word"
     )
-    words = defaultdict[tuple[str, str, str], dict[str, int]](dict)
+    runs_by_result = defaultdict[tuple[str, str, str], dict[str, int]](dict)
     for system, name, description, word, runs in db.execute(query, (suite,)):
-        words[system, name, description][word] = runs
-    found = (Promise(*key, counts) for key, counts in words.items())
+        runs_by_result[system, name, description][word] = runs
+    found = (Promise(*key, counts) for key, counts in runs_by_result.items())
     return tuple(sorted(found, key=lambda promise: promise.word != Verdict.INVALID.value))

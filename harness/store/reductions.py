@@ -51,15 +51,17 @@ def add_small_run(
 def with_small_runs(
     db: sqlite3.Connection, suite: int, found: Iterable[SuiteFailure]
 ) -> list[SuiteFailure]:
-    """The failures with their reduced runs. Those that then have the same id become one."""
+    """Adds its reduced run to each failure, and joins the failures that then have the same id."""
     rows = db.execute("select system, id, small_run from reductions where suite = ?", (suite,))
     stored = {(system, name): text for system, name, text in rows}
     if not stored:
         return list(found)
     joined: dict[object, SuiteFailure] = {}
     for number, failure in enumerate(found):
-        if failure.finding and (text := stored.get((failure.system, failure.finding.id))):
+        text = stored.get((failure.system, failure.finding.id)) if failure.finding else None
+        if text:
             failure = _reduced(failure, parse(text.encode(), SmallRun, "results.sqlite"))
+        # A failure without a finding has a key of its own, so it joins no other.
         key = (failure.system, failure.finding.id) if failure.finding else number
         if key in joined:
             failure = _both(*_comparable(joined[key], failure))
@@ -68,28 +70,39 @@ def with_small_runs(
 
 
 def _reduced(failure: SuiteFailure, small: SmallRun) -> SuiteFailure:
-    known = failure.finding
+    """Returns the failure with its reduction.
+
+    If the reduced run has a finding, this run becomes the example, and its finding replaces that of
+    the suite. The worse of the two harms stays.
+    """
+    suite_finding = failure.finding
     has_rate = not (small.reduction and small.reduction.obstacle)
     failure = replace(failure, reduction=small.reduction, has_rate=has_rate)
-    if not (small.finding and small.reduction and known):
+    if not (small.finding and small.reduction and suite_finding):
         return failure
-    first = Example(
+    example = Example(
         failure.first.spec, small.sentence, small.reduction.folder, evidence=small.evidence
     )
-    failure = replace(failure, first=first, shown=(*failure.shown, small.finding))
-    harm = worst_harm(small.finding.harm, known.harm)
+    failure = replace(failure, first=example, shown=(*failure.shown, small.finding))
+    harm = worst_harm(small.finding.harm, suite_finding.harm)
     return replace(failure, finding=replace(small.finding, harm=harm))
 
 
 def _comparable(one: SuiteFailure, other: SuiteFailure) -> tuple[SuiteFailure, SuiteFailure]:
-    """A reduced run that has not failed again gives way to one that has."""
+    """Prepares two failures for :func:`_both`.
+
+    If the reduced run of only one has failed again, that failure comes first, and the other one
+    loses its reduction.
+    """
 
     def has_rate(failure: SuiteFailure) -> bool:
         return failure.reduction is not None and failure.reduction.failed > 0
 
     if has_rate(one) == has_rate(other):
         return one, other
-    return (one, replace(other, reduction=None)) if has_rate(one) else _comparable(other, one)
+    if has_rate(one):
+        return one, replace(other, reduction=None)
+    return other, replace(one, reduction=None)
 
 
 def _rank(failure: SuiteFailure) -> tuple[int, float]:

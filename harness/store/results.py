@@ -193,7 +193,8 @@ class Results:
             except FormatError as error:
                 raise EnvironmentFailure(str(error)) from None
             except (sqlite3.Error, OSError) as error:
-                if getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_CORRUPT:
+                primary_code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+                if primary_code == sqlite3.SQLITE_CORRUPT:
                     raise _damaged(path) from error
                 raise EnvironmentFailure(f"{path}: {error}") from error
             self._opened = self._opened.pop_all()
@@ -206,7 +207,7 @@ class Results:
         _take(lock)
 
     def _open_or_copy(self, path: Path, *, make: bool) -> None:
-        """On a full disk, copies the results into memory, so that their violations still count."""
+        """Opens the database. On a full disk, copies it into memory, so its violations count."""
         # Readers may write as well, because the last process that closes the file removes the
         # files that SQLite keeps beside it.
         uri = f"{path.absolute().as_uri()}?mode={'rwc' if make else 'rw'}"
@@ -223,6 +224,11 @@ class Results:
             self._prepare(path, make=make)
 
     def _prepare(self, path: Path, *, make: bool) -> None:
+        """Checks the open database, and converts it if it is of an older version.
+
+        With ``make``, it converts the file and reserves space. Otherwise it converts a copy in
+        memory.
+        """
         empty = self._db.execute("select 1 from sqlite_master").fetchone() is None
         if empty and not make:
             raise UsageError(f"{self._out}: no suite was run there yet")
@@ -253,7 +259,7 @@ class Results:
         self._is_in_memory = True
 
     def _make_room(self, error: DiskFull) -> None:
-        """Frees the reserved space the first time, and leaves the disk the second time."""
+        """Frees the reserved space at the first call, and moves into memory at the second."""
         if self._is_in_memory:
             raise error
         if self.full_disk:
@@ -283,11 +289,12 @@ class Results:
         if self._is_in_memory:
             raise DiskFull(self.full_disk, os.strerror(errno.ENOSPC))
         shown = explores and public_spec(explores)
-        texts = (to_json(part).decode() if part else "" for part in (tested, shown))
+        tested_text = to_json(tested).decode() if tested else ""
+        explores_text = to_json(shown).decode() if shown else ""
         with _reporting_full_database(self._out / FILE), self._db:
             number = self._db.execute(
                 "insert into suites (began, seed, seeds, tested, explores) values (?, ?, ?, ?, ?)",
-                (_now(), seed, seeds, *texts),
+                (_now(), seed, seeds, tested_text, explores_text),
             ).lastrowid
             assert number is not None
             if explores:
@@ -311,6 +318,7 @@ class Results:
         return number
 
     def _keep_secrets(self, name: str, spec: RunSpec) -> None:
+        """Writes the options to the private file ``name``, if they have a secret."""
         path = self._out / SECRET_OPTIONS / f"{name}.json"
         path.unlink(missing_ok=True)  # The user may have removed only the database.
         if has_secret(spec) and not self._is_in_memory:
@@ -318,7 +326,7 @@ class Results:
             replace_file(path, to_json(spec), private=True)
 
     def _with_secrets(self, name: str, text: str) -> RunSpec:
-        """The options with which runs are made. ``text`` is their entry in the database."""
+        """Decodes the options in ``text``. If it hides secrets, reads the private file ``name``."""
         if HIDDEN not in text:
             return spec_of(text)
         path = self._out / SECRET_OPTIONS / f"{name}.json"
@@ -413,27 +421,29 @@ class Results:
     def _combinations(
         self, suite: int, decode: Callable[[str, str], RunSpec]
     ) -> dict[int, Combination]:
+        """Reads the combinations of a suite, with the totals of their runs.
+
+        ``decode`` gets the name of a combination's file of secrets, and its stored spec.
+        """
         planned = len(self.seeds(suite))
         query = "select number, spec, options from combinations where suite = ? order by number"
-        words = (
+        outcomes_query = (
             "select word, count(*), total(wall_s) from runs where combination = ? "
-            "group by word order by 2 desc, 1 desc"
+            "group by word order by count(*) desc, word desc"
         )
-        amounts = "select faults, operations from runs where combination = ?"
+        runs_query = "select faults, operations from runs where combination = ?"
         found = {}
         for number, spec, options in self._db.execute(query, (suite,)).fetchall():
-            rows = self._db.execute(words, (number,)).fetchall()
-            counts = {word: count for word, count, _ in rows}
-            seconds = {word: wall_s for word, _, wall_s in rows}
-            done = self._db.execute(amounts, (number,)).fetchall()
+            outcomes = self._db.execute(outcomes_query, (number,)).fetchall()
+            runs = self._db.execute(runs_query, (number,)).fetchall()
             found[number] = Combination(
                 spec=decode(f"combination-{number}", spec),
                 options=options,
                 planned=planned,
-                words=counts,
-                seconds=seconds,
-                faults=sum(len(names.split()) for names, _ in done),
-                operations=sum(operations for _, operations in done),
+                words={word: count for word, count, _ in outcomes},
+                seconds={word: wall_s for word, _, wall_s in outcomes},
+                faults=sum(len(names.split()) for names, _ in runs),
+                operations=sum(operations for _, operations in runs),
             )
         return found
 
@@ -476,7 +486,8 @@ class Results:
         names = ", ".join(row)
         values = ", ".join(f":{name}" for name in row)
         query = f"insert or ignore into runs ({names}) values ({values})"
-        if not self._db.execute(query, row).rowcount:
+        inserted = self._db.execute(query, row).rowcount
+        if not inserted:
             return
         add_promises(self._db, combination, tried)
         add_figures(self._db, combination, tried)
@@ -495,7 +506,7 @@ class Results:
 
     @_transaction
     def release_outdone(self, suite: int) -> list[Path]:
-        """Forgets and returns those of these folders that no longer have a worst case."""
+        """Forgets and returns the folders that were kept for an outage that is not the worst."""
         needed = {row.run.folder for row in self.outages(suite) if row.run}
         return [self._out / folder for folder in release_folders(self._db, suite, needed)]
 
@@ -503,14 +514,15 @@ class Results:
     def settle(self, combination: int, seed: int, word: str) -> None:
         """Gives an undecided run the outcome that it has without its doubt."""
         kind = "" if word == RunOutcome.PASSED.word else word
-        run = "(combination, seed) = (?, ?)"
-        query = f"update runs set word = ?, kind = ?, cause = '' where {run}"
+        of_this_run = "(combination, seed) = (?, ?)"
+        query = f"update runs set word = ?, kind = ?, cause = '' where {of_this_run}"
         self._db.execute(query, (word, kind, combination, seed))
         self._db.execute(
-            f"delete from findings where {run} and not is_accepted", (combination, seed)
+            f"delete from findings where {of_this_run} and not is_accepted", (combination, seed)
         )
 
     def _add_points(self, combination: int, run: RunSummary) -> None:
+        """Adds the visits of a run to the totals of its combination."""
         redactor = redactor_for(run.spec)
         query = (
             "insert into points values (?, ?, ?, ?) on conflict (combination, kind, name) "
@@ -529,55 +541,76 @@ class Results:
         return dict(self._db.execute(query, (combination, *OF_SERVERS)))
 
     def suite(self, number: int) -> Suite:
-        """The complete result of a suite.
-
-        Violations come before other failures, and the worst harm is first. Then new ones are.
-        """
+        """The complete result of a suite. :func:`_order_of_failure` sorts its failures."""
         query = "select began, ended, tested, hints, explores from suites where number = ?"
         began, ended, tested, hints, explores = self._db.execute(query, (number,)).fetchone()
         combinations = self._combinations(number, lambda _, text: spec_of(text))
-        found = sorted(
-            with_small_runs(self._db, number, failures(self._db, number, combinations)),
-            key=lambda it: (
-                it.word != "invalid",
-                it.finding.harm.rank if it.finding else 0,
-                not it.new,
-                -it.share.found,
-            ),
+        found = with_small_runs(self._db, number, failures(self._db, number, combinations))
+        return Suite(
+            number=number,
+            began=began,
+            ended=ended,
+            combinations=tuple(combinations.values()),
+            failures=tuple(sorted(found, key=_order_of_failure)),
+            again=self._repeated_runs(number),
+            covered=self._covered(number, hints) if explores else None,
+            tested=tested_of(tested),
+            points=self._visited_points(number),
+            states=self._crash_states(combinations),
+            checklist=checklist(self._db, number),
+            accepted=accepted_findings(self._db, number, combinations),
+            measured=measured(self._db, number),
+            measured_before=measured_before(self._db, number),
+            promises=promises(self._db, number),
         )
+
+    def _repeated_runs(self, suite: int) -> tuple[Example, ...]:
+        """The latest runs that were repeated after a problem of the host."""
         query = (
             f"select c.spec, r.seed, r.before, r.folder {RUNS} "
             "where c.suite = ? and r.before != '' order by r.at desc limit ?"
         )
-        again = tuple(
+        return tuple(
             Example(replace(spec_of(spec), seed=seed), problem, folder)
-            for spec, seed, problem, folder in self._db.execute(query, (number, AGAIN))
+            for spec, seed, problem, folder in self._db.execute(query, (suite, AGAIN))
         )
-        every = tuple(combinations.values())
-        covered = self._covered(number, hints) if explores else None
-        suite = Suite(number, began, ended, every, tuple(found), again, tested_of(tested), covered)
+
+    def _visited_points(self, suite: int) -> dict[str, Share]:
+        """For each kind of fault point, how many of the discovered ones were visited."""
         query = (
             "select kind, sum(visited), count(*) from (select kind, max(visits) > 0 as visited "
             "from points join combinations on number = combination where suite = ? "
             "group by system, kind, name) group by kind"
         )
-        rows = self._db.execute(query, (number,))
-        points = {kind: Share(*counts) for kind, *counts in rows if kind not in _NO_PLACES}
-        searches = (key for key, made in combinations.items() if mode_of(made.spec).restores_disks)
+        return {
+            kind: Share(visited, discovered)
+            for kind, visited, discovered in self._db.execute(query, (suite,))
+            if kind not in _NO_PLACES
+        }
+
+    def _crash_states(self, combinations: dict[int, Combination]) -> int:
+        """Counts the crash states that the searches among these combinations have tried."""
         query = "select total(visits) from points where combination = ? and kind in (?, ?)"
-        totals = (self._db.execute(query, (search, *OF_STATES)).fetchone() for search in searches)
-        states = sum(int(total) for (total,) in totals)
-        suite = replace(suite, checklist=checklist(self._db, number))
-        suite = replace(suite, accepted=accepted_findings(self._db, number, combinations))
-        suite = replace(suite, measured=measured(self._db, number))
-        suite = replace(suite, measured_before=measured_before(self._db, number))
-        return replace(suite, points=points, states=states, promises=promises(self._db, number))
+        states = 0
+        for number, combination in combinations.items():
+            if mode_of(combination.spec).restores_disks:
+                (visits,) = self._db.execute(query, (number, *OF_STATES)).fetchone()
+                states += int(visits)
+        return states
 
     def _covered(self, suite: int, hints: str) -> Covered:
+        """Sums up the faults and the operations of a suite's conclusive runs."""
         query = f"select faults, operations {RUNS} where suite = ? and word in (?, ?, ?)"
         rows = self._db.execute(query, (suite, *WITH_VERDICT)).fetchall()
-        faults = Counter(it for names, _ in rows for it in names.split())
-        return Covered(dict(faults.most_common()), sum(it for _, it in rows), hints.splitlines())
+        faults = Counter(name for names, _ in rows for name in names.split())
+        operations = sum(count for _, count in rows)
+        return Covered(dict(faults.most_common()), operations, hints.splitlines())
+
+
+def _order_of_failure(failure: SuiteFailure) -> tuple[bool, int, bool, int]:
+    """Violations come first. Then the worse harm decides, then novelty, and then more runs."""
+    harm_rank = failure.finding.harm.rank if failure.finding else 0
+    return failure.word != "invalid", harm_rank, not failure.new, -failure.share.found
 
 
 def _damaged(path: Path) -> EnvironmentFailure:
@@ -615,12 +648,12 @@ def _take(lock: int) -> None:
 
     This tries for 0.2 s, because :func:`is_written` may hold the lock for a moment.
     """
-    for left in reversed(range(10)):
+    for tries_left in reversed(range(10)):
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             break
         except BlockingIOError:
-            if not left:
+            if not tries_left:
                 raise
             time.sleep(0.02)
 
@@ -643,20 +676,24 @@ def unpack(packed: bytes, folder: Path) -> None:
     The files are unpacked into a temporary folder, which is renamed to ``folder`` at the end. So
     ``folder`` is never incomplete. Symbolic links are left out.
     """
-    half = folder.with_name(f".{folder.name}")
-    shutil.rmtree(half, ignore_errors=True)
+    temporary = folder.with_name(f".{folder.name}")
+    shutil.rmtree(temporary, ignore_errors=True)
     try:
-        _extract(packed, half)
+        _extract(packed, temporary)
         shutil.rmtree(folder, ignore_errors=True)
-        half.rename(folder)
+        temporary.rename(folder)
     finally:
-        shutil.rmtree(half, ignore_errors=True)
+        shutil.rmtree(temporary, ignore_errors=True)
 
 
 def _extract(packed: bytes, half: Path) -> None:
+    """Writes the packed files into the folder ``half``. Private files stay private."""
     with tarfile.open(fileobj=io.BytesIO(packed)) as file:
         # Before Python 3.11.4, ``extractall`` cannot keep the files inside the folder.
-        for member in (it for it in file if it.isfile() or it.islnk()):
+        for member in file:
+            if not (member.isfile() or member.islnk()):
+                continue
+            # ``relative_to`` raises ValueError if the name leads out of the folder.
             path = half / (half / member.name).resolve().relative_to(half.resolve())
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch(0o666 if member.mode & READ_BY_OTHERS else PRIVATE)

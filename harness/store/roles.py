@@ -53,7 +53,7 @@ def roles_from_traces(
         with suppress(OSError):
             lines.extend(read_around(path, EVENTS))
         if node in clocks:
-            lines = [replace(it, t=clocks[node].to_harness(it.t)) for it in lines]
+            lines = [replace(line, t=clocks[node].to_harness(line.t)) for line in lines]
         changes = list(_changes(lines, origin_ns, kills(node, faults)))
         spans += _spans(node, changes, end_ns)
     return tuple(spans)
@@ -77,39 +77,59 @@ def roles_from_samples(
     leaders: list[set[str]] = []
     for at_ns, statuses in samples:
         times.append(at_ns)
-        leaders.append({it.node for it in statuses if it.role == LEADER})
+        leaders.append({status.node for status in statuses if status.role == LEADER})
         for status in statuses:
             if status.node in changes:
                 changes[status.node].append(_Change(at_ns, status.role, status.term))
     # Each shard has a leader from the start. It is unknown which of them an operation has used.
     terms = (change.term for sampled in changes.values() for change in sampled)
-    first_ns = min((fault.began_ns or end_ns for fault in faults), default=end_ns)
-    calm = leaders[: bisect_left(times, first_ns)]
-    if 2 * sum(len(named) > 1 for named in calm) > len(calm) and not any(terms):
+    first_fault_ns = min((fault.began_ns or end_ns for fault in faults), default=end_ns)
+    before_faults = leaders[: bisect_left(times, first_fault_ns)]
+    with_several_leaders = sum(len(named) > 1 for named in before_faults)
+    has_shards = 2 * with_several_leaders > len(before_faults) and not any(terms)
+    if has_shards:
         for change in chain(*changes.values()):
             change.role = "shard leader" if change.role == LEADER else change.role
     spans: list[RoleSpan] = []
     for node, sampled in changes.items():
-        killed = kills(node, faults)
-        restarts = [_Change(ended, _UNKNOWN, 0) for _, ended in killed if ended]
-        # A status that arrives while the server is down was sent before the kill.
-        known = [
-            change
-            for change in (*restarts, *sampled)
-            if not any(since <= change.at < (until or end_ns) for since, until in killed)
-        ]
-        known += [_Change(began, DOWN, 0) for began, _ in killed]
-        known.sort(key=attrgetter("at"))
-        for change, after in zip(known, [*known[1:], None], strict=False):
-            change.sure = change.role == DOWN
-            if after is not None and (change.role, change.term) == (after.role, after.term):
-                change.sure = change.role != LEADER or change.term > 0
-                if not change.sure:
-                    first = bisect_left(times, change.at)
-                    last = bisect_left(times, after.at)
-                    change.sure = leaders[first] >= set().union(*leaders[first + 1 : last])
+        known = _with_kills(sampled, kills(node, faults), end_ns)
+        for change, following in zip(known, [*known[1:], None], strict=False):
+            change.sure = _is_sure(change, following, times, leaders)
         spans += _spans(node, known, end_ns)
     return tuple(spans)
+
+
+def _with_kills(
+    sampled: Sequence[_Change], killed: Sequence[tuple[int, int | None]], end_ns: int
+) -> list[_Change]:
+    """Adds the kills and restarts of a node to its sampled roles, in order of time."""
+    restarts = [_Change(ended, _UNKNOWN, 0) for _, ended in killed if ended]
+    # A status that arrives while the server is down was sent before the kill.
+    known = [
+        change
+        for change in (*restarts, *sampled)
+        if not any(since <= change.at < (until or end_ns) for since, until in killed)
+    ]
+    known += [_Change(began, DOWN, 0) for began, _ in killed]
+    known.sort(key=attrgetter("at"))
+    return known
+
+
+def _is_sure(
+    change: _Change, following: _Change | None, times: Sequence[int], leaders: Sequence[set[str]]
+) -> bool:
+    """Whether a node surely kept its role until the ``following`` change.
+
+    ``times`` and ``leaders`` have an item for each sample.
+    """
+    if following is None or (change.role, change.term) != (following.role, following.term):
+        return change.role == DOWN
+    if change.role != LEADER or change.term > 0:
+        return True
+    first = bisect_left(times, change.at)
+    last = bisect_left(times, following.at)
+    leaders_between: set[str] = set().union(*leaders[first + 1 : last])
+    return leaders_between <= leaders[first]
 
 
 def kills(node: str, faults: Iterable[FaultRecord]) -> list[tuple[int, int | None]]:
@@ -117,8 +137,8 @@ def kills(node: str, faults: Iterable[FaultRecord]) -> list[tuple[int, int | Non
 
     The second time is None if the harness did not restart the node.
     """
-    spans = (it for fault in faults for it in fault.spans(Effect.DOWN, node=node))
-    return [(it.start_ns, it.end_ns) for it in sorted(spans, key=attrgetter("start_ns"))]
+    spans = (span for fault in faults for span in fault.spans(Effect.DOWN, node=node))
+    return [(span.start_ns, span.end_ns) for span in sorted(spans, key=attrgetter("start_ns"))]
 
 
 def _changes(
@@ -130,25 +150,26 @@ def _changes(
     node wrote to its trace, or when the harness killed the node, if that was later. It ends when
     the node starts again. A node that was killed and not restarted is down until the end.
     """
-    last: int | None = None
-    booted = 0
+    last_line_ns: int | None = None
+    booted_ns = 0
 
     def died(until: float) -> int | None:
-        kill = next((began for began, _ in killed if booted <= began <= until), None)
-        return None if kill is None or last is None else max(kill, last)
+        """When the process that booted last ended. None unless it was killed by ``until``."""
+        killed_ns = next((began for began, _ in killed if booted_ns <= began <= until), None)
+        return None if killed_ns is None or last_line_ns is None else max(killed_ns, last_line_ns)
 
     for line in lines:
         at = line.t - origin_ns
         if line.e == "boot":
-            if last is not None:
-                yield _Change(died(at) or last, DOWN, 0)
-            booted = at
+            if last_line_ns is not None:
+                yield _Change(died(at) or last_line_ns, DOWN, 0)
+            booted_ns = at
         if line.e in EVENTS:
             yield _Change(at, *role_after(line.fields))
-        last = at
-    end = died(math.inf)
-    if end is not None:
-        yield _Change(end, DOWN, 0)
+        last_line_ns = at
+    died_ns = died(math.inf)
+    if died_ns is not None:
+        yield _Change(died_ns, DOWN, 0)
 
 
 def _spans(node: str, changes: Sequence[_Change], end_ns: int) -> list[RoleSpan]:
@@ -164,7 +185,9 @@ def _spans(node: str, changes: Sequence[_Change], end_ns: int) -> list[RoleSpan]
         if end <= start or change.role == _UNKNOWN:
             continue
         span = RoleSpan(node, change.role, change.term, start, end, change.sure)
-        if spans and replace(spans[-1], start=start, end=end) == span and spans[-1].end == start:
-            span = replace(span, start=spans.pop().start)
-        spans.append(span)
+        has_same_role = bool(spans) and replace(spans[-1], start=start, end=end) == span
+        if has_same_role and spans[-1].end == start:
+            spans[-1] = replace(span, start=spans[-1].start)
+        else:
+            spans.append(span)
     return spans

@@ -137,14 +137,15 @@ class RunFolder:
             self.save_plan(load.plan, self.meta.functions)
         origin_ns = load.origin_ns
         model = load.model
-        before = tuple(
-            Phase(it.name, it.at_ns + self._created_ns - origin_ns) for it in self.meta.phases
+        earlier_phases = tuple(
+            Phase(phase.name, phase.at_ns + self._created_ns - origin_ns)
+            for phase in self.meta.phases
         )
         self._update(
             origin_monotonic_ns=origin_ns,
             model=model,
             checkers=load.checkers,
-            phases=before,
+            phases=earlier_phases,
             settings=load.settings,
             addresses=load.addresses,
         )
@@ -196,6 +197,7 @@ class RunFolder:
             raise self.full
 
     def _record(self, event: RunEvent) -> None:
+        """Writes an event to the file for its type."""
         if type(event) is Invoke or type(event) is Complete:
             self._opened(self._history).write(event)
             if type(event) is Complete and (sent := event.completion.transcript):
@@ -230,13 +232,16 @@ class RunFolder:
                 _append(self._events, event_line(event))
 
     def _had_room(self, at_ns: int) -> None:
-        """A new meta.json proves that there was space. An append may fit into the last block."""
+        """Notes that the disk had free space at ``at_ns``, and the size of events.jsonl then.
+
+        Only a new meta.json proves this, because an append may fit into a file's last block.
+        """
         if self.meta.origin_monotonic_ns is not None:
             self.had_room_ns = at_ns
             self._sound_bytes = self._events.tell() if self._events else 0
 
     def drop_late_events(self) -> None:
-        """Removes those since the disk last had space, because the servers write to it too."""
+        """Removes the events since the disk last had space, because the servers use it too."""
         with suppress(OSError):
             os.truncate(self.path / EVENTS, self._sound_bytes)
 

@@ -49,7 +49,11 @@ def _remove_if_empty(folder: Path) -> None:
 
 @contextmanager
 def _in_use(folder: Path) -> Iterator[None]:
-    """Each user holds a shared lock. So with an exclusive lock, all folders are leftovers."""
+    """Holds a shared lock on ``folder``, and first removes leftover trials if it is unused.
+
+    Every process with trials holds this lock. So if this process gets an exclusive lock, all
+    folders of trials are leftovers.
+    """
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         with suppress(OSError):  # The folder is in use, or its file system has no locks.

@@ -23,8 +23,8 @@ def save(folder: Path, content: Setup | Repeats) -> None:
 
 
 def find_echoes(folder: Path, secrets: Collection[str]) -> Iterator[tuple[str, int, int]]:
-    """The first place at which the logs, the errors or the options have each secret."""
-    left = {it.encode(errors="replace") for it in secrets}
+    """Yields the file, the offset and the length of the first place of each secret in a run."""
+    not_found = {text.encode(errors="replace") for text in secrets}
     for name, path in _recorded(folder).items():
         # An empty file cannot be mapped.
         with (
@@ -32,14 +32,14 @@ def find_echoes(folder: Path, secrets: Collection[str]) -> Iterator[tuple[str, i
             path.open("rb") as file,
             mmap(file.fileno(), 0, access=ACCESS_READ) as content,
         ):
-            for secret in sorted(left):
+            for secret in sorted(not_found):
                 if (offset := content.find(secret)) >= 0:
-                    left.remove(secret)
+                    not_found.remove(secret)
                     yield name, offset, len(secret)
 
 
 def read_echoes(folder: Path, setup: Setup) -> Iterator[str]:
-    """The secrets that :func:`find_echoes` has found."""
+    """Yields the secrets, from the places at which :func:`find_echoes` has found them."""
     files = _recorded(folder) if setup.echoes else {}
     for name, offset, length in setup.echoes:
         with suppress(OSError, KeyError), files[name].open("rb") as file:

@@ -78,9 +78,24 @@ def _of_suite(suite: Suite) -> list[Shown]:
 
 
 def _in_suite(suite: Suite, failure: SuiteFailure) -> Shown:
+    """The finding of a failure, with the options of the runs that tried it and that found it.
+
+    A suite knows only the total of the runs without the finding. So the count for each combination
+    assumes that all of them are among its runs.
+    """
     assert failure.finding
-    tried = tuple(made.spec for made in suite.combinations for _ in range(made.conclusive))
-    seen = [suite.combinations[place] for place in failure.seen]
-    without = sum(made.conclusive for made in seen) - failure.share.found
-    found = tuple(made.spec for made in seen for _ in range(max(1, made.conclusive - without)))
+    tried = tuple(
+        combination.spec
+        for combination in suite.combinations
+        for _ in range(combination.conclusive)
+    )
+    failed_combinations = [suite.combinations[place] for place in failure.seen]
+    runs_without = (
+        sum(combination.conclusive for combination in failed_combinations) - failure.share.found
+    )
+    found = tuple(
+        combination.spec
+        for combination in failed_combinations
+        for _ in range(max(1, combination.conclusive - runs_without))
+    )
     return Shown(system_of(failure.first.spec), failure.finding, failure.shown, found, tried)

@@ -35,9 +35,13 @@ def load_transcripts(folder: Path, indexes: Collection[int]) -> dict[int, Transc
     found = {}
     with suppress(FileNotFoundError), path.open("rb") as file:
         for raw in file:
-            if (start := _INDEX.match(raw)) and int(start[1]) in indexes:
+            start = _INDEX.match(raw)
+            if not start:
+                continue
+            index = int(start[1])
+            if index in indexes:
                 with suppress(FormatError):
-                    found[int(start[1])] = parse(raw, _Line, "", format=STATEMENTS).transcript
+                    found[index] = parse(raw, _Line, "", format=STATEMENTS).transcript
                 if len(found) == len(indexes):
                     break
     return found

@@ -60,7 +60,10 @@ class Translation:
     _away: dict[int, OldStep] = field(default_factory=dict)
 
     def steps(self, old_steps: Sequence[OldStep]) -> Iterator[Data]:
-        """No step gets an old number, because the scene with this number tells of several."""
+        """Yields today's steps, numbered from after the last old one.
+
+        No step gets an old number, because the scene with this number tells of several steps.
+        """
         steps = chain.from_iterable(map(self._translated, old_steps))
         for number, step in enumerate(steps, max(old.number for old in old_steps) + 1):
             yield step | {"number": number}
@@ -74,17 +77,24 @@ class Translation:
         return [node for node in self._present if node != self._leader]
 
     def _subject(self, old: OldStep) -> int | None:
-        """Followers take turns."""
-        known = self._subjects.get(old.node_of)
+        """The place of the node that an old step is about. None if no node fits.
+
+        Among the followers, the node of the step ``node_of`` is preferred. Otherwise the followers
+        take turns.
+        """
+        same_node = self._subjects.get(old.node_of)
         if old.kind == "return":
-            return known if known in self._away else None
+            return same_node if same_node in self._away else None
         if old.at_leader:
             return self._leader
-        last = {node: turn for turn, node in enumerate(self._subjects.values())}
+        last_turn = {node: turn for turn, node in enumerate(self._subjects.values())}
         followers = self._followers
-        return min(followers, key=lambda node: (node != known, last.get(node, -1)), default=None)
+        return min(
+            followers, key=lambda node: (node != same_node, last_turn.get(node, -1)), default=None
+        )
 
     def _translated(self, old: OldStep) -> Iterator[Data]:
+        """Yields today's steps for one old step."""
         if old.kind == "outrun":
             yield _step("flood")
             if old.way:
@@ -97,6 +107,7 @@ class Translation:
             yield from self._about(old, node)
 
     def _about(self, old: OldStep, node: int) -> Iterator[Data]:
+        """Yields today's steps for an old step that is about a single node."""
         if old.kind == "leave":
             yield from self._leave(old, node)
         elif old.kind == "return":
@@ -113,6 +124,7 @@ class Translation:
             yield _step("act", [node], action=old.action)
 
     def _leave(self, old: OldStep, node: int) -> Iterator[Data]:
+        """Yields the steps in which a node leaves. A leader that leaves gets a successor."""
         self._away[node] = old
         if old.way == "empty":
             yield _step("empty disk", [node])
@@ -130,10 +142,12 @@ class Translation:
             yield _step("stop", [node], way=old.way, writes=int(old.tail in ("", "unanswered")))
         settling = self._settling(old) | {"tail": 1}
         if node == self._leader and self._present:
-            self._leader = settling["winner"] = heir if heir in self._present else self._present[0]
+            self._leader = heir if heir in self._present else self._present[0]
+            settling["winner"] = self._leader
         yield settling
 
     def _return(self, old: OldStep, node: int) -> Iterator[Data]:
+        """Yields the steps in which a node returns."""
         followers = self._followers
         del self._away[node]
         if old.way in _CHANGES:
@@ -153,6 +167,7 @@ class Translation:
         return [self._hop(followers, limit_ms=6000)] if old.tail in ("unsent", "unanswered") else []
 
     def _settling(self, old: OldStep) -> Data:
+        """The step that ends an old step: a hop, or a heal if it waits and no node is away."""
         if old.early:
             return self._hop(self._present, limit_ms=MOMENT_MS)
         if self._away:
@@ -161,22 +176,27 @@ class Translation:
         return _step("heal")
 
     def _heal(self) -> None:
+        """Swaps the leader into the first place, which it has in a healed cluster."""
         moved = {0: self._leader, self._leader: 0}
         self._subjects = {number: moved.get(node, node) for number, node in self._subjects.items()}
         self._leader = 0
 
     def _hop(self, nodes: Iterable[int], **more: int) -> Data:
-        """The node that has left last decides how the links are cut."""
+        """A step that connects only ``nodes``. The fields in ``more`` replace the usual ones.
+
+        The node that has left last decides how the links are cut.
+        """
         connected = {*nodes}
         leaves = [*self._away.values()]
         last = leaves[-1] if leaves else OldStep("leave")
+        has_majority = 2 * len(connected) > self.size
         hop = _step(
             "hop",
             connected,
             way=last.way if last.way in ("reset", "port") else self.usual_way,
             port=last.port,
             is_busy=not any(leave.quiet for leave in leaves),
-            limit_ms=MOMENT_MS if 2 * len(connected) <= self.size else 0,
+            limit_ms=0 if has_majority else MOMENT_MS,
         )
         return hop | more
 

@@ -67,8 +67,10 @@ def _in_turn(change: FaultRecord, changes: Sequence[FaultRecord]) -> FaultRecord
     The end of an earlier change may be that of a second attempt to undo it.
     """
     latest_ns = change.began_ns or change.healing_ns or change.asked_ns
-    ends = (at for it in changes if it is not change for at in (it.healing_ns, it.ended_ns))
-    first_ns = max([change.asked_ns, *(at for at in ends if at and at < latest_ns)])
+    others = [other for other in changes if other is not change]
+    ends = [at_ns for other in others for at_ns in (other.healing_ns, other.ended_ns)]
+    earlier_ends = [at_ns for at_ns in ends if at_ns and at_ns < latest_ns]
+    first_ns = max([change.asked_ns, *earlier_ends])
     return replace(change, asked_ns=first_ns)
 
 
@@ -79,7 +81,7 @@ def _derived(fault: FaultRecord) -> Iterator[EffectSpan]:
     variant = data.get("how") or data.get("shape") or data.get("who")
     kinds = _BY_NAME.get(f"{fault.kind}:{variant}", _BY_NAME.get(fault.kind, ()))
     drops = _plain(data.get("drops")) if Effect.CUT in kinds else {}
-    links = tuple(sorted((it, to) for to in drops for it in drops[to]))
+    links = tuple(sorted((sender, receiver) for receiver in drops for sender in drops[receiver]))
     for kind in kinds:
         if fault.kind == "snapshot":
             yield EffectSpan(kind)
@@ -89,7 +91,7 @@ def _derived(fault: FaultRecord) -> Iterator[EffectSpan]:
             yield from (_loss(fault, kind, node) for node in fault.hit)
         elif kind is Effect.CUT and "cuts" in figures:
             # Links that flapped are known to be cut only at the end.
-            yield EffectSpan(kind, (), links, fault.healing_ns or fault.ended_ns or 0)
+            yield EffectSpan(kind, links=links, start_ns=fault.healing_ns or fault.ended_ns or 0)
         elif fault.hit or links or kind in (Effect.LEADER_MOVED, Effect.MEMBERS_CHANGED):
             yield EffectSpan(kind, fault.hit, links)
     if fault.kind == "disk" and figures.get("gone"):
@@ -101,7 +103,9 @@ def _plain(data: Value) -> Any:
 
 
 def _loss(fault: FaultRecord, kind: Effect, node: str) -> EffectSpan:
+    """The span of a loss of data on one node. It ends only if the harness repaired the node."""
     start_ns = max(fault.asked_ns, (fault.began_ns or 0) - _ACTING_NS)
     repaired = fault.healed.holds and node in _plain(fault.took_effect.figures.get("refused"))
     place = _plain(fault.resolved.get("where")).get(node, "")
-    return EffectSpan(kind, (node,), (), start_ns, fault.ended_ns if repaired else None, place)
+    end_ns = fault.ended_ns if repaired else None
+    return EffectSpan(kind, nodes=(node,), start_ns=start_ns, end_ns=end_ns, detail=place)

@@ -56,9 +56,13 @@ def judged(accepted: Accepted, found: Sequence[Named]) -> list[Finding]:
     ]
 
     def as_implied(one: Named, finding: Finding) -> Finding:
-        origins = (origin for known, origin in covered if _was_implied(known, origin.id, one))
-        origin = None if finding.accepted else next(origins, None)
-        return replace(finding, id=origin.id, accepted=origin.accepted) if origin else finding
+        """Accepts a finding that 0.6.0 left out because an accepted one implied it."""
+        if finding.accepted:
+            return finding
+        for known, origin in covered:
+            if _was_implied(known, origin.id, one):
+                return replace(finding, id=origin.id, accepted=origin.accepted)
+        return finding
 
     return [*map(as_implied, found, findings)]
 
@@ -74,7 +78,10 @@ def _with_symptom(entry: AcceptedEntry, earlier: Sequence[str], today: str) -> A
 
 
 def _judged(accepted: Accepted, found: Named) -> Finding:
-    """The finding has its earlier ids only while it is compared."""
+    """Judges one finding, with the entries translated to today's symptoms.
+
+    The finding has its earlier ids only while it is compared.
+    """
     finding = found.finding
     record = found.record
     assert record.plan
@@ -98,7 +105,10 @@ def _has_suspected(entry: AcceptedEntry, finding: Finding) -> bool:
 
 
 def _ids(found: Named) -> Iterator[str]:
-    """A system had the name of its target, which may differ between checkouts."""
+    """Yields the ids that earlier releases may have given a finding.
+
+    Each key gives two ids, because a system had the name of its target before it had a stable one.
+    """
     assert found.record.plan
     spec = found.record.plan.spec
     for key in _keys(found):
@@ -139,11 +149,14 @@ def _was_implied(known: Named, accepted_id: str, other: Named) -> bool:
     """Whether 0.6.0 has left out a violation, because a guess that is no longer made implied it."""
     if known.record is not other.record or accepted_id not in _ids(known):
         return False
-    origin, seen = (replace(it.finding.first, cause=_withdrawn_cause(it)) for it in (known, other))
-    return bool(seen.cause and (seen.faults or not origin.faults)) and implies(origin, seen)
+    origin = replace(known.finding.first, cause=_withdrawn_cause(known))
+    seen = replace(other.finding.first, cause=_withdrawn_cause(other))
+    only_origin_had_faults = bool(origin.faults) and not seen.faults
+    return bool(seen.cause) and not only_origin_had_faults and implies(origin, seen)
 
 
 def _withdrawn_cause(found: Named) -> str:
+    """Like :func:`withdrawn_cause`, but empty after a search, and beside a traced headline."""
     record = found.record
     if found.diagnosis or (record.traces and found.finding.witness.is_beside):
         return ""
@@ -163,7 +176,7 @@ def withdrawn_cause(record: RunRecord, anomaly: Anomaly, today: str) -> str:
     else:
         is_strong = withdrawn == causes.LOGS_DIVERGE or family in (Family.LOST, Family.DIFFERENT)
         was_preferred = not cause or (is_strong and cause in _FROM_TIMES)
-    return (withdrawn if was_preferred else "") or refuted
+    return withdrawn if withdrawn and was_preferred else refuted
 
 
 def _symptoms(anomaly: Anomaly) -> tuple[str, ...]:
@@ -173,21 +186,28 @@ def _symptoms(anomaly: Anomaly) -> tuple[str, ...]:
 
 
 def _symptom_in_0_7(anomaly: Anomaly) -> str:
+    """The symptom as 0.7.0 wrote it: the kind, and the first 16 words of the detail."""
     is_message = Harm.of(anomaly.kind) is Harm.NO_SERVICE
     text = re.sub(f"{_PATH}|{_CHANGING}", " ", anomaly.detail) if is_message else anomaly.detail
     return ": ".join(filter(None, (anomaly.kind, " ".join(re.findall(r"\w+", text)[:16]))))
 
 
 def _symptom_in_0_8(anomaly: Anomaly) -> str:
-    """That of a dead server. Only sanitizers had a place."""
+    """The symptom of a dead server as 0.8.0 wrote it, with the first 40 words of its message.
+
+    Only the reports of sanitizers had a place in the code.
+    """
 
     def name(path: re.Match[str]) -> str:
         last = path[0].rpartition("/")[2]
         return last if re.fullmatch(r"[a-z_.-]+|\w+\.[a-z]+", last) else "."
 
     message = anomaly.message or anomaly.detail
-    text = re.sub(_HEX_DIGITS, ".", re.sub(_CHANGING, ".", re.sub(_PATH, name, message)))
-    words = (word[0] for word in re.finditer(r"\w+|(?<= )([<>]=?|[!=]=)(?= )", text))
+    text = re.sub(_PATH, name, message)
+    text = re.sub(_CHANGING, ".", text)
+    text = re.sub(_HEX_DIGITS, ".", text)
+    word_or_comparison = r"\w+|(?<= )([<>]=?|[!=]=)(?= )"
+    words = (word[0] for word in re.finditer(word_or_comparison, text))
     place = anomaly.place if is_report(message) else ""
     detail = " in ".join(filter(None, (" ".join(islice(words, 40)), place)))
     return ": ".join(filter(None, (anomaly.kind, detail)))

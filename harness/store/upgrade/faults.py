@@ -10,7 +10,10 @@ _UNCHECKED = "the run ended before the effect was checked"
 
 
 def todays_fault_line(line: Any) -> Any:
-    """Damaged data stay as they are, because the decoder then names the damaged field."""
+    """Renames the field ``bit`` of version 1 to ``took_effect``, and marks an unchecked proof.
+
+    Damaged data stay as they are, because the decoder then names the damaged field.
+    """
     if line.get("version", 1) == 1:
         with suppress(AttributeError, LookupError, TypeError):
             proof = line["record"].pop("bit")

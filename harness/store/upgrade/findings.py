@@ -48,7 +48,11 @@ def _todays_cause(old: Any) -> dict[str, Any]:
 
 
 def _likely_cause(old: Any) -> dict[str, Any]:
-    """The short text of the cause was stored beside the whole cause, or instead of it."""
+    """Builds the field ``likely_cause`` of an old finding.
+
+    The short text of the cause was stored beside the whole cause, or instead of it. It becomes the
+    first sentence of the evidence.
+    """
     first_sighting: Any = next(iter(old.get("sightings", ())), {})
     whole = (old.get("account") or {}).get("cause") or {"id": first_sighting.get("cause", "")}
     evidence = [old["cause"], *whole.get("evidence", [])[1:]] if old.get("cause") else []
@@ -63,7 +67,10 @@ def _likely_cause(old: Any) -> dict[str, Any]:
 
 
 def _witness(old: Any) -> dict[str, Any]:
-    """In a run, only the most severe violation had no sentence of its own."""
+    """Builds the field ``witness`` of an old finding.
+
+    In a run, only the most severe violation had no sentence of its own.
+    """
     account = old.get("account") or {}
     check, position = old.get("violation") or ("", 0)
     return {
@@ -79,7 +86,7 @@ def _witness(old: Any) -> dict[str, Any]:
 
 
 def _doubt(old: Any) -> dict[str, Any]:
-    """Only the title has the kind and the detail of a doubt."""
+    """Builds the field ``doubt`` of an old finding, whose title was ``KIND (DETAIL)``."""
     kind, _, detail = old["title"].partition(" (")
     return {
         "kind": kind if kind in list(Sign) else Sign.NO_VERDICT.value,

@@ -57,7 +57,11 @@ def rename_in_spec(spec: Any) -> None:
 
 
 def with_todays_kinds(faults: Iterable[FaultRecord], plan: Plan | None) -> Iterator[FaultRecord]:
-    """The plan is converted already, so an older name in it belongs to a plug-in."""
+    """Yields the faults with today's names.
+
+    A name that the plan has stays. The plan is converted already, so an older name in it belongs to
+    a plug-in.
+    """
     planned = {step.fault.kind for step in plan.schedule} if plan else set()
     for fault in faults:
         yield fault if fault.kind in planned else replace(fault, kind=todays_fault(fault.kind))

@@ -10,7 +10,10 @@ from harness.store.upgrade.walks import WALK, todays_walk
 
 
 def todays_plan(plan: Any) -> Any:
-    """Damaged data stay as they are, because the decoder then names the damaged field."""
+    """Applies each conversion to the JSON data of a plan, in place.
+
+    Damaged data stay as they are, because the decoder then names the damaged field.
+    """
     steps = (
         _mark_simulations,
         _keep_plain_keys,
@@ -44,7 +47,10 @@ def _keep_plain_statements(plan: Any) -> None:
 
 
 def _add_durations(plan: Any) -> None:
-    """Release 0.5.0 kept ``for=`` among the parameters. Before it, only plug-ins used the name."""
+    """Copies ``for_ms`` from the parameters of each fault to the fault's own field.
+
+    Release 0.5.0 kept ``for=`` among the parameters. Before it, only plug-ins used the name.
+    """
     # The plan of a test has no versions. Releases 0.2.0 and 0.3.0 call themselves 0.1.0.
     if plan.get("versions", {}).get("quorum-harness") not in ("0.1.0", "0.4.0"):
         for fault in (step["fault"] for step in plan["schedule"]):
@@ -66,7 +72,7 @@ def _rename_faults(plan: Any) -> None:
 
 
 def _rename_branches(plan: Any) -> None:
-    """A branch is ``TIME:SEED:FAULT``, with the name that the user has typed."""
+    """Gives the fault of each branch today's name. A branch is ``TIME:SEED:FAULT``."""
     if plan.get("version", 1) < 5:
         branches = [branch.split(":", 2) for branch in plan["spec"]["branches"]]
         plan["spec"]["branches"] = [

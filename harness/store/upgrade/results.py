@@ -56,7 +56,7 @@ def convert(db: sqlite3.Connection, version: int) -> None:
 
 
 def _add_causes(db: sqlite3.Connection) -> None:
-    """Old runs have no cause, and their code is unknown."""
+    """Adds the columns of version 2. Old runs get their symptom from their kind, and no cause."""
     for table, column in (("suites", "tested"), ("runs", "symptom"), ("runs", "cause")):
         db.execute(f"alter table {table} add column {column} text not null default ''")
     db.execute(
@@ -66,13 +66,14 @@ def _add_causes(db: sqlite3.Connection) -> None:
 
 
 def _add_coverage(db: sqlite3.Connection) -> None:
-    """Users have listed the combinations of old suites."""
+    """Adds the columns of version 3. They stay empty, because old suites did not choose runs."""
     for table, column in (("suites", "explores"), ("suites", "hints"), ("runs", "faults")):
         db.execute(f"alter table {table} add column {column} text not null default ''")
     db.execute("alter table runs add column operations integer not null default 0")
 
 
 def _rename_faults(db: sqlite3.Connection) -> None:
+    """Gives the faults in all tables today's names, through SQL functions written in Python."""
     for function in (todays_faults, _todays_spec, _todays_turn):
         db.create_function(function.__name__, 1, function)
     db.execute("update runs set faults = todays_faults(faults), shape = todays_faults(shape)")
@@ -96,6 +97,7 @@ def _todays_turn(text: str) -> str:
 
 
 def _convert_findings(db: sqlite3.Connection, version: int) -> None:
+    """Replaces the old tables of findings with today's table ``findings``."""
     found = [*(_of_one_table(db) if version == 5 else _of_several_tables(db))]
     db.execute(f"drop {'table' if version == 5 else 'view'} if exists findings")
     for table in ("further_findings", "defects", "accepted"):
@@ -118,6 +120,7 @@ def _of_several_tables(db: sqlite3.Connection) -> Iterator[Row]:
 
 
 def _convert_reductions(db: sqlite3.Connection) -> None:
+    """Converts the ``defect`` of each reduced run to a finding and its evidence."""
     for suite, system, name, text in _table(db, "reductions"):
         small = json.loads(text)
         if old := small.pop("defect", None):
@@ -128,7 +131,12 @@ def _convert_reductions(db: sqlite3.Connection) -> None:
 
 
 def _failed(db: sqlite3.Connection) -> Iterator[Row]:
-    """A finding beside the headline was stored under its cause and its sentence."""
+    """Yields the findings of the failed runs in a database from before version 5.
+
+    The table ``defects`` has each finding under its cause. A finding beside the headline is there
+    under its cause and its sentence. If a run has a symptom but no stored sighting, the sighting is
+    built from its row.
+    """
     stored = {(number, seed, key): text for number, seed, key, text in _table(db, "defects")}
     query = (
         "select combination, seed, kind, symptom, cause, sentence, folder from runs "
@@ -148,7 +156,10 @@ def _failed(db: sqlite3.Connection) -> Iterator[Row]:
 def _sighting(
     db: sqlite3.Connection, number: int, seed: int, seen: Sighting
 ) -> tuple[str, Sighting]:
-    """The system of a run, and a sighting with its options. Version 2 has only planned faults."""
+    """Returns the system of a run, and ``seen`` with the run's options and faults.
+
+    Version 2 has not stored which faults took effect, so the planned ones stand for them.
+    """
     query = (
         "select system, spec, faults, operations from runs join combinations "
         "on number = combination where (combination, seed) = (?, ?)"
@@ -191,15 +202,19 @@ def was_stored_as(
         return any(_has_words_of(new, old) for new in failure.shown for old in earlier.shown)
     if failure.cause and earlier.cause:
         # Where the traces had a violation, it was stored in place of its cause.
-        firsts = {kind.partition(": ")[2] for kind in kinds}
-        firsts -= {causes.EXITS, findings.SERVER_CRASHED, findings.NO_PRE_VOTE}
-        return earlier.cause in {causes.OF_TRACES.get(first, first) for first in firsts}
+        first_violations = {kind.partition(": ")[2] for kind in kinds}
+        first_violations -= {causes.EXITS, findings.SERVER_CRASHED, findings.NO_PRE_VOTE}
+        return earlier.cause in {causes.OF_TRACES.get(first, first) for first in first_violations}
     # Version 1 has only the first finding of a run.
-    return not (earlier.cause or {*kinds}.isdisjoint(earlier_kinds))
+    shares_kind = not {*kinds}.isdisjoint(earlier_kinds)
+    return not earlier.cause and shares_kind
 
 
 def _has_words_of(new: Finding, old: Finding) -> bool:
-    """Each release has kept more words of a dead server's message."""
-    words = iter(new.first.exit_message.split())
+    """Whether the new exit message has all words of the old one, in the same order.
+
+    Each release has kept more words of a dead server's message.
+    """
+    remaining_words = iter(new.first.exit_message.split())
     old_words = old.first.exit_message.split()
-    return bool(old_words) and all(word in words for word in old_words)
+    return bool(old_words) and all(word in remaining_words for word in old_words)

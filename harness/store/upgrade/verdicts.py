@@ -32,7 +32,10 @@ def _add_items(result: Any) -> None:
 
 
 def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:
-    """A verdict with ``nodes`` and ``unserved``. One that was stored with them is unchanged."""
+    """Fills ``nodes`` and ``unserved`` in an old verdict, from the words of its sentences.
+
+    A verdict that was stored with these fields is unchanged.
+    """
     if old.names_nodes:
         return old
 
@@ -41,11 +44,14 @@ def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:
             unserved = "read" if named_in(it.sentence, ("reads", "no read")) else "write"
             return replace(it, nodes=named_in(it.sentence, nodes), unserved=unserved)
         if it.moments or it.kind in (findings.SERVER_CRASHED, findings.DOES_NOT_START_AGAIN):
-            return replace(it, nodes=tuple(one for one in it.sentence.split() if one in nodes)[:1])
+            named = tuple(word for word in it.sentence.split() if word in nodes)
+            return replace(it, nodes=named[:1])
         return it
 
     ending = old.ending
     if ending.exit_code is ExitCode.ENVIRONMENT:
         ending = replace(ending, nodes=named_in(ending.sentence, nodes))
-    results = (replace(it, anomalies=tuple(map(complete, it.anomalies))) for it in old.results)
+    results = (
+        replace(result, anomalies=tuple(map(complete, result.anomalies))) for result in old.results
+    )
     return replace(old, ending=ending, results=tuple(results))

@@ -26,12 +26,13 @@ _IN_SYNC = "in a sync"
 
 
 def todays_walk(params: Data) -> Data:
-    """The parameters of a planned walk. Wrong steps stay as they are, and the walk refuses them."""
+    """Converts the parameters of a planned walk. Wrong steps stay, and the walk refuses them."""
     ways = [_WAIT if way == _SLOW_SYNCS else way for way in params["ways"] if way != _BRIDGE]
     params = params | {"ways": ways}
     if not (steps := params.get(STEPS)):
         return params
-    if "kind" not in steps[0]:
+    is_of_0_5 = "kind" in steps[0]
+    if not is_of_0_5:
         return params | {STEPS: [*map(_renamed, steps)]}
     with suppress(msgspec.ValidationError):
         translation = Translation(len(params["order"]), "cut" if "cut" in ways else "")
@@ -40,7 +41,7 @@ def todays_walk(params: Data) -> Data:
 
 
 def with_todays_steps(fault: FaultRecord, plan: Plan) -> FaultRecord:
-    """If this is the record of a walk, it has taken today's kinds of steps afterwards."""
+    """Converts the steps that the record of a walk has taken. Other faults are unchanged."""
     walks = {step.id: step.fault.params for step in plan.schedule if step.fault.kind == WALK}
     with suppress(LookupError, TypeError):  # It is no walk, was cut short, or has wrong steps.
         params = {**walks[fault.id], STEPS: thaw(fault.took_effect.figures[STEPS])}
