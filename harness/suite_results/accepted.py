@@ -97,7 +97,10 @@ class AcceptedEntry:
         )
 
     def _misses_symptom(self, finding: Finding, seen: Sighting) -> str:
-        """If both name a tested cause, that decides instead of the symptom."""
+        """Why the entry's symptoms do not cover a sighting. Empty if they do.
+
+        If the entry and the finding both name a tested cause, the cause decides instead.
+        """
         if self.tested_cause and finding.tested_id:
             is_same = self.tested_cause in finding.ids
             return "" if is_same else "it was accepted for another tested cause"
@@ -111,6 +114,7 @@ class AcceptedEntry:
         return ""
 
     def _misses_fault(self, finding: Finding, seen: Sighting) -> str:
+        """Why the entry's faults do not cover a sighting. Empty if they do."""
         faults = {ANY, *seen.faults}
         if seen.exit_message and self.id != finding.tested_id:
             # A search has only its own crash, but its test says which other faults can do the same.
@@ -120,6 +124,7 @@ class AcceptedEntry:
         return ""
 
     def _misses_option(self, seen: Sighting) -> str:
+        """Names the first option of a sighting's run that the entry's scope lacks, if any."""
         limits: dict[str, tuple[object, Sequence[object]]] = {
             "nemesis": (seen.nemesis, [*map(_in_order, self.nemeses)]),
             "workload": (seen.workload, self.workloads),
@@ -197,18 +202,24 @@ class Accepted:
         return {name for entry in self.of_system(spec) for name in entry.added_syncs}
 
     def judge(self, finding: Finding) -> Finding:
-        """The finding with the user's reason, or else with what its scope lacks."""
+        """Returns the finding with the user's reason, or else with what its scope lacks.
+
+        It is accepted if an entry covers each of its sightings. It then takes the id and the
+        reason of the entry that covers the first sighting.
+        """
         finding = replace(finding, accepted="", outside="")
         entries = [entry for entry in self.entries if finding.ids & entry.ids]
         if not (entries and finding.sightings):
             return finding
         covering = []
         for seen in finding.sightings:
-            misses = [entry.misses(finding, seen) for entry in entries]
-            if all(misses):
-                is_named = finding.id in entries[-1].ids
-                return replace(finding, outside=misses[-1] if is_named else "")
-            covering.append(entries[misses.index("")])
+            objections = [entry.misses(finding, seen) for entry in entries]
+            if all(objections):
+                last_entry = entries[-1]
+                has_main_id = finding.id in last_entry.ids
+                return replace(finding, outside=objections[-1] if has_main_id else "")
+            first_without_objection = objections.index("")
+            covering.append(entries[first_without_objection])
         first = covering[0]
         title = first.title if first.guess and first.title else finding.title
         return replace(finding, id=first.id, title=title, accepted=first.reason)
@@ -221,7 +232,11 @@ class Accepted:
         return entries[0].reason if entries else ""
 
     def absent(self, shown: Iterable[Finding], tested: Sequence[RunSpec]) -> list[Absent]:
-        """The accepted findings that some conclusive runs have not shown."""
+        """Lists the accepted findings of the tested systems that are not among the ``shown`` ones.
+
+        ``tested`` has the options of each conclusive run. A finding is sought if one of these runs
+        could have shown it. It is gone if they are unlikely to have missed it by chance.
+        """
         ids = {finding.id for finding in shown}
         present = {entry.id for entry in self.entries if ids & entry.ids}
         sought: set[str] = set()
@@ -235,13 +250,17 @@ class Accepted:
             entry.id: entry.title for entry in self.entries if any(map(entry.is_about, tested))
         }
         return [
-            Absent(name, titles[name], name in sought, name in gone)
-            for name in titles
-            if name not in present
+            Absent(entry_id, title, is_sought=entry_id in sought, is_gone=entry_id in gone)
+            for entry_id, title in titles.items()
+            if entry_id not in present
         ]
 
     def _can_show(self, entry: AcceptedEntry, spec: RunSpec) -> bool:
-        """The simulated fix of one entry may also remove the failure of another one."""
+        """Whether a run can show the finding of an entry.
+
+        The simulated fix of one entry may also remove the failure of another one, if that failure
+        needs the loss of unsynced data. Only a search of crash states then still shows it.
+        """
         if not entry.can_show_in(spec):
             return False
         if _LOSE_UNSYNCED.isdisjoint((*entry.faults, *entry.avoid)):
@@ -300,11 +319,11 @@ def _in_order(nemeses: str) -> str:
 
 
 def stands_for(symptom: str, seen: Sighting) -> bool:
-    """Whether a symptom in a scope covers a sighting. Another one needs a known cause."""
+    """Whether a symptom in a scope covers a sighting. A milder sighting needs a known cause."""
     known = Sighting.from_symptom(symptom, seen.cause)
-    return likeness(known, seen) is Likeness.SAME_KIND or bool(
-        seen.cause and is_milder(known, seen)
-    )
+    if likeness(known, seen) is Likeness.SAME_KIND:
+        return True
+    return bool(seen.cause) and is_milder(known, seen)
 
 
 def _toml(value: str | int | Sequence[str | int]) -> str:

@@ -136,7 +136,7 @@ class RunSummary:
         return self.judged is not None and self.judged.is_accepted
 
     def without_accepted(self) -> RunSummary:
-        """The run as it counts for a series."""
+        """The run as it counts for a series: without its violation, if the user has accepted it."""
         if not (self.judged and self.judged.is_accepted):
             return self
         code = self.judged.command_exit_code
@@ -196,8 +196,8 @@ def unreached(tried: Iterable[RunSummary]) -> str:
     The behaviour of the target at these limits is untested. The line is empty if every limit was
     reached.
     """
-    limits = [limit for item in tried for limit in item.limits.items()]
-    reached = {name for name, was in limits if was}
+    limits = [limit for run in tried for limit in run.limits.items()]
+    reached = {name for name, was_reached in limits if was_reached}
     names = ", ".join(name for name in dict(limits) if name not in reached)
     return f"limits that no run reached: {names}" if names else ""
 
@@ -507,19 +507,21 @@ class Suite:
         Runs without faults cannot make up for those with faults.
         """
         if self.covered is None:
-            return all(it.tested for it in self.combinations)
-        with_faults = [it for it in self.combinations if it.spec.nemeses]
-        return sum(2 * it.conclusive - it.done for it in with_faults or self.combinations) > 0
+            return all(combination.tested for combination in self.combinations)
+        with_faults = [combination for combination in self.combinations if combination.spec.nemeses]
+        counted = with_faults or self.combinations
+        conclusive = sum(combination.conclusive for combination in counted)
+        done = sum(combination.done for combination in counted)
+        return 2 * conclusive > done
 
 
 def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
     """The exit code of a suite. An inconclusive run does not count, unless ``fail_on`` names it."""
-    words = {word for made in suite.combinations for word in made.words}
+    words = {word for combination in suite.combinations for word in combination.words}
     outcome = decide(
         violations=RunOutcome.BROKEN.word in words,
         doubts=RunOutcome.UNDECIDED.word in words,
         gaps=not suite.is_conclusive or words.intersection(fail_on),
     )
-    return worst_exit(
-        [outcome.exit_code, *(it.exit_code for it in FAILED_TO_RUN if it.word in words)]
-    )
+    error_codes = [error.exit_code for error in FAILED_TO_RUN if error.word in words]
+    return worst_exit([outcome.exit_code, *error_codes])

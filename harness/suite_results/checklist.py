@@ -70,7 +70,7 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
     for result in record.results:
         if isinstance(repairs := result.figures.get(REPAIRS), int):
             counts[rows.REPAIRED_STARTS] += repairs
-    if record.unused_disks:
+    if record.unused_disks:  # A power loss without files was only a kill.
         counts[rows.NO_FILES] = counts.pop(rows.ALL_LOSE_POWER, 0)
         counts[rows.ALL_KILLED] += counts[rows.NO_FILES]
     elif not record.plan.promises.copies:
@@ -79,14 +79,21 @@ def counts_of(record: RunRecord, failed_ns: int | None, *, overwrites: bool) -> 
         counts[rows.SURVIVED_SHORT] = 1
     if overwrites:
         counts.update({row + WITH_OVERWRITES: counts[row] for row in rows.ROWS})
-    is_counted = record.plan.counts_copies and record.plan.promises.copies
-    if is_counted and len(record.plan.nodes) > 1 and (copies := record.copies):
-        counts[rows.COUNTED_WRITES] = len(copies.writes)
-        counts[rows.SHORT_WRITES] = len(copies.short)
-        if mode_of_run(record) is COPY_PROOF and record.ending.exit_code is ExitCode.VALID:
-            counts[rows.SURVIVED_SHORT] |= bool(copies.short)
-        counts[rows.UNSEEN_COPIES] = int(bool(copies.unseen))
-    return +counts
+    if record.plan.counts_copies and record.plan.promises.copies and len(record.plan.nodes) > 1:
+        _add_copies(counts, record)
+    return +counts  # The plus drops the counts of zero.
+
+
+def _add_copies(counts: Counter[str], record: RunRecord) -> None:
+    """Adds how many writes a run has counted, and how many had too few synced copies."""
+    copies = record.copies
+    if not copies:
+        return
+    counts[rows.COUNTED_WRITES] = len(copies.writes)
+    counts[rows.SHORT_WRITES] = len(copies.short)
+    if mode_of_run(record) is COPY_PROOF and record.ending.exit_code is ExitCode.VALID:
+        counts[rows.SURVIVED_SHORT] |= bool(copies.short)
+    counts[rows.UNSEEN_COPIES] = int(bool(copies.unseen))
 
 
 def learnt_in(record: RunRecord) -> Counter[str]:
@@ -98,8 +105,11 @@ def learnt_in(record: RunRecord) -> Counter[str]:
 
 
 def _of_walk(tally: Tally, failed_ns: int | None) -> Counter[str]:
+    """The rows that one walk has reached, and its last power loss before a violation."""
     counts = Counter(tally.reached)
     counts[rows.CIRCLE] = int(tally.has_passed_circle)
-    if earlier := [row for at_ns, row in tally.power_losses if at_ns <= (failed_ns or 0)]:
-        counts[rows.FAILED_IN + earlier[-1]] = 1
+    if losses_before_failure := [
+        row for at_ns, row in tally.power_losses if at_ns <= (failed_ns or 0)
+    ]:
+        counts[rows.FAILED_IN + losses_before_failure[-1]] = 1
     return counts

@@ -103,7 +103,7 @@ def elections(roles: Sequence[RoleSpan]) -> int | None:
 
 
 def crashes(faults: Iterable[FaultRecord]) -> int:
-    """See :attr:`RunFigures.crashes`."""
+    """Counts the servers that faults have ended without an orderly shutdown."""
     return sum(
         len({*span.nodes} - {*fault.nodes_with(Effect.SHUT_DOWN)})
         for fault in faults
@@ -126,10 +126,10 @@ def figures_of(record: RunRecord) -> RunFigures:
     is_search = mode_of_run(record).restores_disks
     served = [] if is_search else services([*record.history.operations])
     timeout_ns = round(record.plan.spec.operation_timeout_s * SECOND)
-    of_search = power_losses_of_search(record) * len(record.plan.nodes)
+    crashes_of_search = power_losses_of_search(record) * len(record.plan.nodes)
     return RunFigures(
         elections=elections(record.roles),
-        crashes=of_search if is_search else crashes(faults),
+        crashes=crashes_of_search if is_search else crashes(faults),
         faults=Counter(fault.effective_kind for fault in faults) if served else {},
         outages=outages_of(served, ordinary, timeout_ns),
         overloaded=was_overloaded(record.results),
@@ -144,18 +144,24 @@ def outages_of(
     """The outages of a load, the longest first. If two overlap, only the longer one counts."""
     every = (outage for service in served for outage in service.outages(None, timeout_ns))
     notable = [outage for outage in every if outage.length_ns >= SHORTEST_NS]
-    spans: list[tuple[int, int]] = []
+    longer_periods: list[tuple[int, int]] = []
     found = []
     for outage in sorted(notable, key=lambda outage: -outage.length_ns):
-        if not any(since < outage.until and outage.since < until for since, until in spans):
-            spans.append((outage.since, outage.until))
+        overlaps = any(
+            since < outage.until and outage.since < until for since, until in longer_periods
+        )
+        if not overlaps:
+            longer_periods.append((outage.since, outage.until))
             fault = _fault_during(outage.since, outage.until, faults)
             found.append(Outage(fault, outage.kind, outage.length_ns, outage.ended))
     return tuple(found)
 
 
 def _fault_during(since_ns: int, until_ns: int, faults: Iterable[FaultRecord]) -> str:
-    """Even a fault without a proof of its effect may have acted."""
+    """The kind of the faults that overlap a period, or ``MIXED`` or ``BETWEEN``.
+
+    A fault without a proof of its effect counts too, because it may have acted.
+    """
     kinds = {
         fault.effective_kind
         for fault in faults
@@ -168,14 +174,28 @@ def _fault_during(since_ns: int, until_ns: int, faults: Iterable[FaultRecord]) -
 def outages_by_fault(runs: Sequence[Measured]) -> list[Outages]:
     """A row for each system and kind of fault, the longest outage first."""
     faults: Counter[tuple[str, str]] = Counter()
-    seen = defaultdict[tuple[str, str], list[tuple[Outage, Measured]]](list)
+    outages_with_runs = defaultdict[tuple[str, str], list[tuple[Outage, Measured]]](list)
     for run in runs:
         faults.update({(run.system, kind): n for kind, n in run.figures.faults.items()})
         for outage in run.figures.outages:
-            seen[run.system, outage.fault].append((outage, run))
-    rows = [Outages(*key, number) for key, number in faults.items() if key not in seen]
-    for key, pairs in seen.items():
+            outages_with_runs[run.system, outage.fault].append((outage, run))
+    rows = [
+        Outages(system, kind, faults=number)
+        for (system, kind), number in faults.items()
+        if (system, kind) not in outages_with_runs
+    ]
+    for (system, kind), pairs in outages_with_runs.items():
         worst, run = max(pairs, key=lambda pair: pair[0].length_ns)
         median_ns = round(median(outage.length_ns for outage, _ in pairs))
-        rows.append(Outages(*key, faults[key], len(pairs), median_ns, worst, run))
+        rows.append(
+            Outages(
+                system,
+                kind,
+                faults=faults[system, kind],
+                count=len(pairs),
+                median_ns=median_ns,
+                worst=worst,
+                run=run,
+            )
+        )
     return sorted(rows, key=lambda row: (-row.worst_ns, row.system, row.fault))

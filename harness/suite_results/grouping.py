@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
+from enum import IntEnum
 from functools import partial
 from typing import NamedTuple
 
@@ -66,20 +67,20 @@ class Bucket:
         return self.likeness_of(new) >= Likeness.FOLLOWS
 
     def _has_other_message(self, new: Finding) -> bool:
-        """Whether the servers of this failure have died, and none as that of a finding."""
+        """Whether a finding has an exit message that differs from all those of this failure."""
         known = [own.first for own in self.shown if own.first.exit_message]
         if not (known and new.first.exit_message):
             return False
         return all(has_other_detail(seen, new.first) for seen in known)
 
     def _is_ruled_out(self, new: Finding) -> bool:
-        """Whether a server has a new message, after a power loss that has undone other things."""
-        tested = self.finding.missing_syncs
-        if not (tested and new.missing_syncs):
+        """Whether a finding has only new symptoms, and none of this failure's missing syncs."""
+        tested_syncs = self.finding.missing_syncs
+        if not (tested_syncs and new.missing_syncs):
             return False
         known = {seen.symptom for own in self.shown for seen in own.sightings}
         is_known = any(seen.symptom in known for seen in new.sightings)
-        return not is_known and {*tested}.isdisjoint(new.missing_syncs)
+        return not is_known and {*tested_syncs}.isdisjoint(new.missing_syncs)
 
     def likeness_of(self, new: Finding) -> Likeness:
         """How close the symptom of a finding is to the nearest one of this failure."""
@@ -92,7 +93,10 @@ class Bucket:
         return max(likeness(seen, Sighting(new.symptom)) for seen in known)
 
     def _may_damage_data(self, new: Finding) -> bool:
-        """If the test has only stopped a server, the run's own guess must point at files too."""
+        """Whether this failure is a tested mistake with files that may also explain lost data.
+
+        If the test has only stopped a server, the guess of ``new`` must point at files too.
+        """
         if not self._is_of_files:
             return False
         return self.finding.harm is not Harm.NO_SERVICE or new.cause_id in _OF_ANY_FILE
@@ -105,9 +109,10 @@ class Bucket:
         )
 
     def _can_occur_with(self, faults: frozenset[str]) -> bool:
-        """A failure that was seen only with faults does not explain a run that had none of them.
+        """Whether this failure can explain a run with these faults.
 
-        If all runs with its cause have some faults in common, only these count.
+        A failure that was seen only with faults does not explain a run that had none of them. If
+        all runs with its cause have some faults in common, only these count.
         """
         finding = self.finding
         if finding.is_tested and finding.harm is Harm.NEW_NODE:
@@ -128,6 +133,7 @@ class Bucket:
 
     @property
     def _is_of_files(self) -> bool:
+        """Whether the failure has a tested cause that needs faults to show."""
         return self.finding.is_tested and bool(self.finding.faults)
 
     def replaces(self, new: Finding) -> bool:
@@ -160,8 +166,11 @@ class Bucket:
     @property
     def finding(self) -> Finding:
         """The finding, with the best cause of any run and the worst harm."""
-        own = sorted((one for one in self.shown if one.cause_id == self.cause), key=_rank)
-        best = min(own, key=lambda one: (not one.is_tested, one.harm.rank, one.witness.is_beside))
+        with_cause = sorted((one for one in self.shown if one.cause_id == self.cause), key=_rank)
+        # A tested cause is best. Then the worse harm decides, and then the headline.
+        best = min(
+            with_cause, key=lambda one: (not one.is_tested, one.harm.rank, one.witness.is_beside)
+        )
         harm = worst_harm(*(one.harm for one in self.shown))
         return titled(replace(best, harm=harm, symptom=self.worst.symptom))
 
@@ -185,7 +194,8 @@ def group(found: Iterable[Finding]) -> list[Bucket]:
         variant = new.likely_cause.variant
         fitting = [known for known in _fitting(buckets, new) if known.variant == variant]
         if fitting:
-            max(fitting, key=partial(Bucket.likeness_of, new=new)).shown.append(new)
+            closest = max(fitting, key=partial(Bucket.likeness_of, new=new))
+            closest.shown.append(new)
         else:
             buckets.append(Bucket(new.cause_id, [new]))
     return _without_vague(buckets)
@@ -206,17 +216,21 @@ def _fitting(buckets: list[Bucket], new: Finding) -> list[Bucket]:
 
 
 def _without_vague(buckets: list[Bucket]) -> list[Bucket]:
-    """A search that has found no cause only names its crash. Other runs may fail without it."""
-    vague = [one for one in buckets if causes.is_vague(one.cause)]
-    guessed = [one for one in buckets if one not in vague and not one.finding.is_tested]
-    for one in vague:
-        searched = Bucket(one.cause, [found for found in one.shown if found.cause_id])
-        without_cause = Bucket("", [found for found in one.shown if not found.cause_id])
-        if other := next(filter(searched.is_repeated_in, guessed), None):
-            other.shown += one.shown
-            buckets.remove(one)
+    """Resolves the failures whose cause only names the crash after which a search saw them.
+
+    Such a failure joins a failure with a guessed cause and a violation of the same family.
+    Otherwise it loses its cause if its runs without a cause have such a violation.
+    """
+    vague = [bucket for bucket in buckets if causes.is_vague(bucket.cause)]
+    guessed = [bucket for bucket in buckets if bucket not in vague and not bucket.finding.is_tested]
+    for bucket in vague:
+        searched = Bucket(bucket.cause, [finding for finding in bucket.shown if finding.cause_id])
+        without_cause = Bucket("", [finding for finding in bucket.shown if not finding.cause_id])
+        if same_family := next(filter(searched.is_repeated_in, guessed), None):
+            same_family.shown += bucket.shown
+            buckets.remove(bucket)
         elif searched.is_repeated_in(without_cause):
-            one.cause = ""
+            bucket.cause = ""
     return buckets
 
 
@@ -268,11 +282,21 @@ def _rank(finding: Finding) -> _Rank:
     )
 
 
-def _certainty(finding: Finding) -> tuple[int, _Rank]:
+class _Certainty(IntEnum):
+    TESTED = 0
+    GUESS = 1
+    REPLACEABLE_GUESS = 2
+    NO_CAUSE = 3
+
+
+def _certainty(finding: Finding) -> tuple[_Certainty, _Rank]:
     """Orders findings so that the most certain causes begin the failures."""
     if finding.is_tested:
-        return 0, _rank(finding)
-    if not finding.cause_id:
-        return 3, _rank(finding)
-    is_replaceable = finding.cause_id in (causes.HELD, causes.OLD_LEADER)
-    return (2 if is_replaceable else 1), _rank(finding)
+        certainty = _Certainty.TESTED
+    elif not finding.cause_id:
+        certainty = _Certainty.NO_CAUSE
+    elif finding.cause_id in (causes.HELD, causes.OLD_LEADER):
+        certainty = _Certainty.REPLACEABLE_GUESS
+    else:
+        certainty = _Certainty.GUESS
+    return certainty, _rank(finding)

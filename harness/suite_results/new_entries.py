@@ -21,15 +21,16 @@ def entries_for(
     ``faults`` is the user's scope for the runs without a tested cause.
     """
     if finding.doubt:
-        return [AcceptedEntry(finding.id, system, finding.title, reason)]
+        return [AcceptedEntry(finding.id, system=system, title=finding.title, reason=reason)]
     merged: dict[AcceptedEntry, AcceptedEntry] = {}
-    named = AcceptedEntry(finding.id, system, finding.title, reason)
+    named = AcceptedEntry(finding.id, system=system, title=finding.title, reason=reason)
+    # Runs with a tested cause come first, and then those with the finding's own id.
     for run in sorted(shown, key=lambda run: (not run.is_tested, run.id != finding.id)):
         unlimited = _for_run(named, worst_harm(finding.harm, run.harm), run)
         for seen in run.sightings:
             entry = _for_sighting(unlimited, run, seen, faults)
-            key = replace(entry, **dict.fromkeys(_MERGED, ()))  # type: ignore[arg-type]
-            merged[key] = _union(merged.get(key, entry), entry)
+            other_fields = replace(entry, **dict.fromkeys(_MERGED, ()))  # type: ignore[arg-type]
+            merged[other_fields] = _union(merged.get(other_fields, entry), entry)
     return [*merged.values()]
 
 
@@ -60,7 +61,8 @@ def with_rate(
     entry: AcceptedEntry, found: Sequence[RunSpec], tried: Sequence[RunSpec]
 ) -> AcceptedEntry:
     """An entry with its rate in the conclusive runs of a suite, of which some have ``found`` it."""
-    hits, runs = (sum(map(entry.can_show_in, specs)) for specs in (found, tried))
+    hits = sum(map(entry.can_show_in, found))
+    runs = sum(map(entry.can_show_in, tried))
     return replace(entry, rate=f"{hits}/{runs}") if 0 < hits <= runs else entry
 
 
@@ -69,7 +71,11 @@ _MERGED = ("found_with", "symptoms", "rules", "faults", "workloads", "nodes")
 
 
 def _with_scope(entry: AcceptedEntry, seen: Sighting, faults: Sequence[str]) -> AcceptedEntry:
-    """A likely cause or a message is part of the id. Otherwise only the run's options are known."""
+    """Limits an entry to the symptom, the rule and the faults of a sighting.
+
+    A likely cause or an exit message is part of the id. Without these and without the user's
+    ``faults``, only the run's options tell the finding from others. So they limit the entry too.
+    """
     is_recognisable = seen.cause or faults or Harm.of(seen.kind) is Harm.NO_SERVICE
     needs_workload = family_of(seen.kind) == Family.APPLICATION or not is_recognisable
     entry = replace(
@@ -86,6 +92,7 @@ def _with_scope(entry: AcceptedEntry, seen: Sighting, faults: Sequence[str]) -> 
 
 
 def _union(one: AcceptedEntry, other: AcceptedEntry) -> AcceptedEntry:
+    """Joins the lists of two entries that are otherwise equal."""
     both = {name: (*getattr(one, name), *getattr(other, name)) for name in _MERGED}
     entry = replace(one, **{name: tuple(sorted({*values})) for name, values in both.items()})  # type: ignore[arg-type]
     return replace(entry, faults=(ANY,)) if ANY in entry.faults else entry

@@ -98,34 +98,45 @@ class Origin:
 
 def origin(tallies: Sequence[Tally]) -> Origin:
     """Finds the origin of a failure. ``tallies`` are in order of time, and the last one has it."""
-    before: list[Tally] = []
-    since: list[Tally] = []
-    pause: list[Tally] = []
-    for it in tallies:
-        if not it.at:
-            pause += [it] if it.runs else []
-            continue
-        if not since or _is_back(since, pause, it):
-            before = pause
-            since = [it]
-        else:
-            since += [*pause, it]
-        pause = []
+    before, since = _split_at_start(tallies)
     first = since[0]
-    unchanged = _ran(first, before)
-    good = None if unchanged else _last_without(since, before)
+    is_code_unchanged = _ran(first, before)
+    good = None if is_code_unchanged else _last_without(since, before)
     if len(since) > 1:
         novelty = Novelty.KNOWN
     elif not before:
         novelty = Novelty.UNCOMPARED
-    elif unchanged:
+    elif is_code_unchanged:
         novelty = Novelty.UNCHANGED
     else:
         novelty = Novelty.CHANGED if good else Novelty.UNCERTAIN
-    without = sum(it.runs for it in before)
+    runs_without = sum(tally.runs for tally in before)
     if good is None:
-        return Origin(novelty, first.at, without)
-    return Origin(novelty, first.at, without, good.tested, first.tested)
+        return Origin(novelty, first.at, runs_without)
+    return Origin(novelty, first.at, runs_without, good=good.tested, bad=first.tested)
+
+
+def _split_at_start(tallies: Sequence[Tally]) -> tuple[list[Tally], list[Tally]]:
+    """Returns the suites without a failure just before it began, and the suites since then.
+
+    A failure that was fixed and has come back begins anew.
+    """
+    before: list[Tally] = []
+    since: list[Tally] = []
+    pause: list[Tally] = []
+    for tally in tallies:
+        has_failure = bool(tally.at)
+        if not has_failure:
+            if tally.runs:
+                pause.append(tally)
+            continue
+        if not since or _is_back(since, pause, tally):
+            before = pause
+            since = [tally]
+        else:
+            since += [*pause, tally]
+        pause = []
+    return before, since
 
 
 def _is_back(since: Sequence[Tally], pause: Sequence[Tally], again: Tally) -> bool:
@@ -153,7 +164,7 @@ def _chance(failing: Sequence[Tally], passing: Sequence[Tally]) -> float:
 
     This is Fisher's exact test, one-sided.
     """
-    found = sum(it.found for it in failing)
-    runs = sum(it.runs for it in failing)
-    others = sum(it.runs for it in passing)
-    return prod((runs - it) / (runs + others - it) for it in range(found))
+    failures = sum(tally.found for tally in failing)
+    runs = sum(tally.runs for tally in failing)
+    passing_runs = sum(tally.runs for tally in passing)
+    return prod((runs - placed) / (runs + passing_runs - placed) for placed in range(failures))

@@ -43,14 +43,20 @@ class Subject:
     images: Mapping[str, str] = field(default_factory=dict)
 
     def changed_options(self, now: Subject) -> list[str]:
-        """A command that continues a suite need not repeat the options."""
+        """The flags whose values have changed, and the harness.toml if it has changed.
+
+        A missing flag is no change, because a command that continues a suite need not repeat it.
+        """
         flags = [flag for flag, digest in now.typed.items() if self.typed.get(flag) != digest]
         return flags if self.described == now.described else [now.config, *flags]
 
     def changed_code(self, now: Subject) -> list[str]:
-        """The edited parts come first, because they often explain the added and removed ones."""
+        """Names the edited files and changed images, or else the added and removed files.
+
+        The edited parts are preferred, because they often explain the added and removed ones.
+        """
         before = self.code
         after = now.code
-        edited = [name for name in before if after.get(name, before[name]) != before[name]]
-        images = [name for name, one in self.images.items() if now.images.get(name) != one]
+        edited = [name for name in before if name in after and after[name] != before[name]]
+        images = [name for name, digest in self.images.items() if now.images.get(name) != digest]
         return [*edited, *images] or sorted(before.keys() ^ after.keys())

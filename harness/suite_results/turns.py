@@ -42,9 +42,13 @@ class Turn:
 
     @classmethod
     def of(cls, group: str, theme: str, run: RunSummary) -> Turn:
-        """The turn in which this run took place. A repaired failure has hidden nothing."""
+        """Builds the turn of a finished run.
+
+        A doubt does not count, and neither does an accepted failure that the harness has repaired,
+        because they have not kept the run from testing the system.
+        """
         if run.exit_code is ExitCode.UNKNOWN and run.otherwise is not None:
-            run = replace(run, exit_code=run.otherwise, judged=None)  # Nor has a doubt.
+            run = replace(run, exit_code=run.otherwise, judged=None)
         if run.is_accepted and run.found_by == (REPAIRS,):
             run = replace(run.without_accepted(), judged=None)
         return cls(
