@@ -29,7 +29,10 @@ def broken_file(record: RunRecord, anomaly: Anomaly) -> str:
 
 
 def _behind_exit(record: RunRecord, anomaly: Anomaly) -> str:
-    """The server names an emptied file, or has never worked again after the loss."""
+    """A sentence about the power loss behind a server's exit. Empty if there is no evidence.
+
+    The server must name an emptied file, or never have worked again after the loss.
+    """
     node = anomaly.nodes[0]
     dead_ns = dead_since(record, anomaly) or anomaly.at_ns or 0
     suspect = suspect_of(record.faults, node, dead_ns, anomaly.detail)
@@ -45,7 +48,10 @@ def _behind_exit(record: RunRecord, anomaly: Anomaly) -> str:
 
 
 def _in_complaint(record: RunRecord, anomaly: Anomaly) -> str:
-    """A warning or an error of a node names a file that the node has lost before the violation."""
+    """A sentence about a warning or an error that names a file which its node has lost.
+
+    Only power losses before the violation count. The result is empty if no line fits.
+    """
     losses = (
         (fault, span)
         for fault in reversed(record.faults)
@@ -59,7 +65,8 @@ def _in_complaint(record: RunRecord, anomaly: Anomaly) -> str:
             lines = reversed(ESCAPE.sub("", record.logs.get(node, "")).splitlines())
             complaints[node] = [line for line in lines if level_of(line) >= Level.WARNING]
         for path in span.emptied:
-            if line := next((line for line in complaints[node] if names_file(line, path)), ""):
+            line = next((line for line in complaints[node] if names_file(line, path)), "")
+            if line:
                 suspect = Suspect(fault, span, (path,), are_named=True, are_emptied=True)
                 return f"{_loss_words(suspect, node)}, and {node} logged “{quoted(line)}”."
     return ""
@@ -67,6 +74,6 @@ def _in_complaint(record: RunRecord, anomaly: Anomaly) -> str:
 
 def _loss_words(suspect: Suspect, node: str) -> str:
     names = [without_folders(path) for path in suspect.files[:MOST_FILES]]
-    files = listed([*names, "more"] if suspect.files[MOST_FILES:] else names)
+    files = listed([*names, "more"] if len(suspect.files) > MOST_FILES else names)
     did = f"emptied {files}" if suspect.are_emptied else f"undid a change of {files}"
     return f"The power loss of {node} ({short_name(suspect.fault)}) {did}"

@@ -34,8 +34,10 @@ def hit_at_call(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if len(ranked) > 1:
         doubt = f"Faults at {len(ranked)} points hit this work. `harness shrink` tries each alone."
         return Cause(evidence=(f"{sentences[0]} {doubt}", *sentences[1:]))
-    own = (Cause(hit.kind, hit.node, hit.at_ns, (*sentences,)) for hit, _ in ranked)
-    return next(own, None) or _killed_during(record, anomaly)
+    if not ranked:
+        return _killed_during(record, anomaly)
+    hit, _ = ranked[0]
+    return Cause(hit.kind, hit.node, hit.at_ns, tuple(sentences))
 
 
 def _work(value: str, calls: Sequence[Operation]) -> str:
@@ -54,9 +56,13 @@ def _killed_during(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     calls = named_by(record, anomaly)
     kills = [hit for hit in _hits(record) if hit.step.action in KILLS]
     for item in sorted(_items(anomaly, calls)):
-        for call in (call for call in calls if item in _arguments(call.call)):
+        for call in calls:
+            if item not in _arguments(call.call):
+                continue
             during = [hit for hit in kills if call.start <= hit.at_ns <= (call.end or FOREVER)]
-            for hit in sorted(during, key=lambda hit: (hit.node != call.node, hit.at_ns))[:1]:
+            if during:
+                # A kill of the called node is preferred, and then the earliest one.
+                hit = min(during, key=lambda hit: (hit.node != call.node, hit.at_ns))
                 words = (
                     f"{hit.node} was killed while {_work(item, calls)} was in progress "
                     f"(at {show_ms(hit.at_ns)})."
@@ -88,31 +94,38 @@ def suspects(record: RunRecord, anomaly: Anomaly) -> list[tuple[Hit, str]]:
     if not (hits := _hits(record)):
         return []
     anomalies = (other for result in record.results for other in result.anomalies[:MOST_ANOMALIES])
-    tried = Counter(hit.step.point for hit in hits)
+    hits_at = Counter(hit.step.point for hit in hits)
     blame = defaultdict[str, float](float)
-    for points in (_matches(record, other, hits) for other in anomalies):
+    for other in anomalies:
+        points = _matches(record, other, hits)
         for point in points:
-            blame[point] += 1 / len(points) / (tried[point] + 1)
+            share_of_anomaly = 1 / len(points)
+            blame[point] += share_of_anomaly / (hits_at[point] + 1)
     own = _matches(record, anomaly, hits)
     return [own[point] for point in sorted(own, key=lambda point: -blame[point])]
 
 
 def _matches(record: RunRecord, anomaly: Anomaly, hits: list[Hit]) -> dict[str, tuple[Hit, str]]:
-    """The key counts only if the anomaly singles out no calls, and has no item.
+    """For each point whose fault hit the work of an anomaly, a hit and the value that shows this.
 
-    Any read of the key has it too, although it has nothing to do with a lost item.
+    A hit must have one of the most specific values that the anomaly offers. Its items are best, and
+    then the values that no other change of the same keys has. A key comes last, because any read of
+    the key has it too, although the read has nothing to do with a lost item.
     """
     calls = named_by(record, anomaly)
     named = {operation.call for operation in calls}
     values = {value for call in named for value in telling_values(call)}
     keys = {call.key for call in named}
-    done = (made.call for made in record.history.operations if made.outcome is Outcome.OK)
-    others = {call for call in done if call.key in keys and call.function.changes} - named
-    own = values - {value for call in others for value in telling_values(call)}
+    succeeded = (other.call for other in record.history.operations if other.outcome is Outcome.OK)
+    other_changes = {
+        call for call in succeeded if call.key in keys and call.function.changes
+    } - named
+    exclusive = values - {value for call in other_changes for value in telling_values(call)}
     items = _items(anomaly, calls)
-    wanted = items & own or items or own or values
+    wanted = items & exclusive or items or exclusive or values
     earlier = (hit for hit in hits if hit.at_ns <= (anomaly.at_ns or FOREVER))
     # The first fault at an item has harmed it, but only the last one at a key was not repaired.
+    # That hit is sorted last, so that it replaces the others of its point in the result.
     ordered = sorted(earlier, key=lambda hit: -hit.at_ns if items else hit.at_ns)
     common = ((hit, wanted.intersection(hit.values)) for hit in ordered)
     return {hit.step.point: (hit, min(shared)) for hit, shared in common if shared}

@@ -60,7 +60,8 @@ class Row:
             return False
         results = record.results if record.traces else ()
         passed = {result.checker for result in results if result.word == Verdict.VALID.value}
-        return (not self.families or family in self.families) and self.refuted_by not in passed
+        explains_family = not self.families or family in self.families
+        return explains_family and self.refuted_by not in passed
 
 
 def choose(record: RunRecord, anomaly: Anomaly, rows: Iterable[Row]) -> Cause:
@@ -82,13 +83,16 @@ def choose(record: RunRecord, anomaly: Anomaly, rows: Iterable[Row]) -> Cause:
     for row in sorted(rules, key=lambda row: -row.basis):
         if (cause := result_of(row)) is None:
             continue
-        found = [cause, *found] if cause.id else [*found, cause]
+        if cause.id:
+            found.insert(0, cause)
+        else:
+            found.append(cause)
         if cause.id or row.is_final:
             break
     hints = filter(None, (result_of(row) for row in fitting if row.basis is Basis.HINT))
-    sentences = [sentence for hint in hints for sentence in hint.evidence]
-    if sentences and not found:
-        sentences[0] = f"{UNKNOWN} {sentences[0]}"
-        return Cause(evidence=tuple(dict.fromkeys(sentences)), is_unknown=True)
-    evidence = [sentence for cause in found for sentence in cause.evidence] + sentences
+    hint_sentences = [sentence for hint in hints for sentence in hint.evidence]
+    if hint_sentences and not found:
+        hint_sentences[0] = f"{UNKNOWN} {hint_sentences[0]}"
+        return Cause(evidence=tuple(dict.fromkeys(hint_sentences)), is_unknown=True)
+    evidence = [sentence for cause in found for sentence in cause.evidence] + hint_sentences
     return replace(found[0] if found else Cause(), evidence=tuple(dict.fromkeys(evidence)))

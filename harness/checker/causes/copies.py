@@ -82,7 +82,9 @@ def story(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 def was_on_majority(record: RunRecord, anomaly: Anomaly) -> bool:
     """Whether a majority of a cluster had synced each suspected write before its answer."""
     copies = _on_disks(record)
-    writes = _suspects(record, anomaly, copies) if copies and copies.nodes[1:] else ()
+    if not copies or len(copies.nodes) <= 1:
+        return False
+    writes = _suspects(record, anomaly, copies)
     return bool(writes) and not any(write.is_short for write in writes)
 
 
@@ -94,17 +96,23 @@ def election_before_stall(record: RunRecord, _anomaly: Anomaly) -> Cause | None:
     # A walk heals the cluster after a stall, and what happens then cannot have caused it.
     unmet = unmet_of(record.faults)
     end_ns = unmet.until_ns if unmet else record.load_ns[1]
-    for write in (write for write in last if not write.is_short):
+    for write in last:
+        if write.is_short:
+            continue
         aftermath = Aftermath(record, write, copies)
-        own = aftermath.leader_without_write(end_ns) or aftermath.last_leader(end_ns)
-        if own and not (unmet and (own.at_ns or 0) > end_ns):
-            call = write.operation
-            when = show_ms(write.acknowledged_ns)
-            words = (
-                f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
-                f"acknowledged {when} into the run."
-            )
-            return replace(own, evidence=(words, *own.evidence))
+        cause = aftermath.leader_without_write(end_ns) or aftermath.last_leader(end_ns)
+        if not cause:
+            continue
+        is_after_stall = unmet and (cause.at_ns or 0) > end_ns
+        if is_after_stall:
+            continue
+        call = write.operation
+        when = show_ms(write.acknowledged_ns)
+        words = (
+            f"“{call.words()}” on {call.call.key} was synced on {_names(write.durable)}, and "
+            f"acknowledged {when} into the run."
+        )
+        return replace(cause, evidence=(words, *cause.evidence))
     return None
 
 
@@ -118,6 +126,10 @@ class _Followed(NamedTuple):
 
 
 def _followed(record: RunRecord, anomaly: Anomaly) -> _Followed | None:
+    """Chooses the write that says most about an anomaly. None if the copies show nothing.
+
+    This is the first write with an explanation, or else the first suspect.
+    """
     copies = _on_disks(record)
     if copies is None or family_of(anomaly.kind) == Family.APPLICATION:
         return None
@@ -126,9 +138,11 @@ def _followed(record: RunRecord, anomaly: Anomaly) -> _Followed | None:
         return None
     read = culprit_of(record, anomaly)
     at_ns = end_of(read) if read else anomaly.at_ns or record.duration_ns
-    found = () if record.crash else _explanations(record, anomaly, suspects, copies, at_ns)
-    for write, cause in found:
-        return _Followed(write, copies, at_ns, cause)
+    if not record.crash:
+        explained = next(_explanations(record, anomaly, suspects, copies, at_ns), None)
+        if explained is not None:
+            write, cause = explained
+            return _Followed(write, copies, at_ns, cause)
     if read and anomaly.kind not in TWICE and _lacks_repetition(record, suspects[0], read):
         return None
     return _Followed(suspects[0], copies, at_ns)
@@ -153,6 +167,10 @@ def _lost(record: RunRecord) -> set[int]:
 def _explanations(
     record: RunRecord, anomaly: Anomaly, suspects: Sequence[WriteCopies], copies: Copies, at_ns: int
 ) -> Iterator[tuple[WriteCopies, Cause]]:
+    """Yields each suspected write whose copies show what went wrong, with this cause.
+
+    A wrong election before the first early answer comes before that early answer.
+    """
     read = culprit_of(record, anomaly)
     for write in suspects:
         if anomaly.kind in TWICE:
@@ -170,15 +188,15 @@ def _explanations(
 def _earlier_election(
     record: RunRecord, copies: Copies, at_ns: int
 ) -> Iterator[tuple[WriteCopies, Cause]]:
-    """A leader without a write, at a time when every answer had still waited for a majority.
+    """Yields the first lost write, if a leader lacked it and no answer had been early before it.
 
     The logs differ from then on, so even correct followers confirm entries that they lack.
     """
     early = (*copies.short, *copies.doubtful.values())
-    sound_ns = min(write.acknowledged_ns for write in early)
+    first_early_ns = min(write.acknowledged_ns for write in early)
     lost = _lost(record)
     write = next((write for index, write in copies.writes.items() if index in lost), None)
-    if write and write.acknowledged_ns < sound_ns:
+    if write and write.acknowledged_ns < first_early_ns:
         cause = _missed(record, write, copies, at_ns)
         if cause and cause.id == causes.LEADER_WITHOUT_WRITE:
             yield write, cause
@@ -191,29 +209,40 @@ def _suspects(record: RunRecord, anomaly: Anomaly, copies: Copies) -> list[Write
     is_one_value = len({*map(label_of, named)}) == 1
     if anomaly.kind in TWICE:
         calls = named if is_one_value else []
-    elif anomaly.kind == findings.LOST_ELEMENT and is_one_value and named[1:]:
+    elif anomaly.kind == findings.LOST_ELEMENT and is_one_value and len(named) > 1:
         calls = named
-    elif kind_of(anomaly.kind).severity in (Severity.LOST, Severity.OLD) or (
-        anomaly.kind in (findings.MISSING, findings.VANISHED_ELEMENT)
-    ):
-        read = culprit_of(record, anomaly)
-        if read and read.call.function.reads:
-            unanswered = (call for call in named if call.outcome is Outcome.INFO)
-            calls = [
-                call
-                for call in (write_of(record, anomaly), *unanswered)
-                if call and not has_returned(read, call)
-            ]
+    elif _lacks_data(anomaly):
+        calls = _missed_by_read(record, anomaly, named)
         lost = (call for call in lost_changes(record, anomaly) if call.call.key == anomaly.key)
         calls += sorted((call for call in lost if call not in calls), key=end_of)
     found = (_copies_of(record, anomaly, call, copies) for call in calls)
     return [*islice(filter(None, found), MOST_SUSPECTS)]
 
 
+def _lacks_data(anomaly: Anomaly) -> bool:
+    is_lost_or_old = kind_of(anomaly.kind).severity in (Severity.LOST, Severity.OLD)
+    return is_lost_or_old or anomaly.kind in (findings.MISSING, findings.VANISHED_ELEMENT)
+
+
+def _missed_by_read(
+    record: RunRecord, anomaly: Anomaly, named: Sequence[Operation]
+) -> list[Operation]:
+    """The anomaly's write and the unanswered ``named`` writes, if its wrong read lacks them."""
+    read = culprit_of(record, anomaly)
+    if not (read and read.call.function.reads):
+        return []
+    unanswered = (call for call in named if call.outcome is Outcome.INFO)
+    candidates = (write_of(record, anomaly), *unanswered)
+    return [call for call in candidates if call and not has_returned(read, call)]
+
+
 def _copies_of(
     record: RunRecord, anomaly: Anomaly, call: Operation, copies: Copies
 ) -> WriteCopies | None:
-    """For a write without an answer, a read that has returned it stands for the answer."""
+    """The copies of a call's write, or None if they are unknown.
+
+    For a write without an answer, the first read that has returned it stands for the answer.
+    """
     if call.index not in copies.unanswered:
         return copies.writes.get(call.index) or copies.doubtful.get(call.index)
     reads = (read for read in named_by(record, anomaly) if read.call.function.reads)
@@ -223,6 +252,7 @@ def _copies_of(
 
 
 def _story(write: WriteCopies, copies: Copies, until_ns: int, anomaly: Anomaly) -> Iterator[str]:
+    """Yields sentences about where a write was at its answer, and what became of it later."""
     operation = write.operation
     synced = write.durable
     files = [copy.file for copy in write.copies if copy.written_ns <= write.acknowledged_ns]
@@ -245,9 +275,10 @@ def _story(write: WriteCopies, copies: Copies, until_ns: int, anomaly: Anomaly) 
         yield f"{_names(later)} wrote it later."
     removed = _removed(write, until_ns)
     for reason in dict.fromkeys(copy.removed_by for copy in removed):
-        hit = [copy for copy in removed if copy.removed_by == reason]
-        when = f"{'first ' if hit[1:] else ''}at {show_ms(hit[0].removed_ns or 0)}"
-        yield f"{_names({copy.node for copy in hit})} lost it in {reason}, {when}."
+        lost = [copy for copy in removed if copy.removed_by == reason]
+        at = "first at" if len(lost) > 1 else "at"
+        when = f"{at} {show_ms(lost[0].removed_ns or 0)}"
+        yield f"{_names({copy.node for copy in lost})} lost it in {reason}, {when}."
 
 
 def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -> Cause | None:
@@ -257,35 +288,41 @@ def _missed(record: RunRecord, write: WriteCopies, copies: Copies, at_ns: int) -
     # A change of the members may lower the majority. This excuses no habit of early answers.
     early = [one for one in copies.short if one.acknowledged_ns < acknowledged_ns]
     write = replace(write, majority=max(one.majority for one in (write, *early)))
-    spans = (span for fault in record.faults for span in fault.spans(*DATA_LOSS))
+    data_losses = (span for fault in record.faults for span in fault.spans(*DATA_LOSS))
     if write.is_short and write.operation.outcome is Outcome.OK:
         return _too_early(write, copies, removed)
-    if any(acknowledged_ns < span.start_ns < at_ns for span in spans):
+    if any(acknowledged_ns < span.start_ns < at_ns for span in data_losses):
         return None  # A fault has destroyed synced data.
     # A file that is removed as a whole may have moved into a compressed snapshot.
-    cuts = [copy for copy in removed if copy.removed_by == "a truncation"]
+    truncated = [copy for copy in removed if copy.removed_by == "a truncation"]
     aftermath = Aftermath(record, write, copies)
     if write.is_short:  # No client was promised this write, so any node may lead.
         return aftermath.different_logs()
-    leader = aftermath.leader_without_write(at_ns)
-    if leader is None and 0 < record.load_ns[1] <= at_ns:
-        leader = aftermath.last_leader(at_ns)
-    if leader and len(_holders(write, leader.at_ns or 0)) + bool(cuts) >= write.majority:
-        return leader
+    election = aftermath.leader_without_write(at_ns)
+    _, load_end_ns = record.load_ns
+    is_after_load = 0 < load_end_ns <= at_ns
+    if election is None and is_after_load:
+        election = aftermath.last_leader(at_ns)
+    if election:
+        # The truncated copies count as one further holder.
+        holders_at_election = len(_holders(write, election.at_ns or 0)) + (1 if truncated else 0)
+        if holders_at_election >= write.majority:
+            return election
     if different := aftermath.different_logs():
         return different
     holders = _holders(write, at_ns)
     if len(holders) >= write.majority:
         words = f"The write was still in the files of {_names(holders)}, but a read lacked it."
         return Cause(causes.NOT_RETURNED, None, at_ns, (words,))
-    for copy in (cuts or removed)[:1]:
-        words = f"{copy.node} had synced the write, and then lost it in {copy.removed_by}."
-        if copy.durable_ns is not None:
-            return Cause(causes.REMOVED, copy.node, copy.removed_ns, (words,))
-    return None
+    first = next(iter(truncated or removed), None)
+    if first is None or first.durable_ns is None:
+        return None
+    words = f"{first.node} had synced the write, and then lost it in {first.removed_by}."
+    return Cause(causes.REMOVED, first.node, first.removed_ns, (words,))
 
 
 def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> Cause | None:
+    """Rule: a write was acknowledged before a majority had synced it. Names the missing step."""
     at_ns = write.acknowledged_ns
     is_alone = len(copies.nodes) == 1
     others = [*copies.writes.values(), *copies.doubtful.values()]
@@ -306,7 +343,10 @@ def _too_early(write: WriteCopies, copies: Copies, removed: Sequence[Copy]) -> C
 
 
 def _earlier_unsynced_loss(copies: Copies, until_ns: int) -> Cause | None:
-    """Once a node has forgotten a commit, the logs differ, and later writes can be lost too."""
+    """Rule: before ``until_ns``, a node lost an acknowledged write that it had not synced.
+
+    Once a node has forgotten a commit, the logs differ, and later writes can be lost too.
+    """
     for write in copies.short:
         for copy in write.copies:
             lost_ns = copy.removed_ns or 0
@@ -323,6 +363,7 @@ def _earlier_unsynced_loss(copies: Copies, until_ns: int) -> Cause | None:
 
 
 def _doubled(record: RunRecord, write: WriteCopies, copies: Copies) -> Cause | None:
+    """Rule: a majority has stored a value more often than clients have sent it."""
     nodes = _stored_at_least(len(_calls_of_value(record, write)) + 1, write, copies)
     if len(nodes) < write.majority:
         return None
@@ -354,7 +395,11 @@ def _calls_of_value(record: RunRecord, write: WriteCopies) -> list[Operation]:
 
 
 def _stored_at_least(times: int, write: WriteCopies, copies: Copies) -> set[str]:
-    """A server that writes whole pages or lists has each value many times, which shows nothing."""
+    """The nodes whose files have the value of a write at least ``times`` times.
+
+    Empty unless most values are there only once. A server that writes whole pages or lists has each
+    value many times, which shows nothing.
+    """
     counts = (copy.times for one in copies.writes.values() for copy in one.copies)
     if not _is_usual([count == 1 for count in counts if count], MOST):
         return set()

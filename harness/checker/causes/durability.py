@@ -38,19 +38,25 @@ def crashes_that_lost_data(record: RunRecord, accident: float) -> tuple[FaultRec
     crashes = crashes_of_all(record)
     if not crashes or any(fault.spans(*DAMAGE) for fault in record.faults):
         return ()
-    times = [until for until, _ in crashes]
-    lost, kept = _fates(record, times[-1])
-    # The oldest lost change before each crash.
+    restarts_ns = [restart_ns for restart_ns, _ in crashes]
+    faults = [fault for _, fault in crashes]
+    last_restart_ns = restarts_ns[-1]
+    lost, kept = _fates(record, last_restart_ns)
+    # The end of the oldest lost change before each crash, by the position of the crash.
     oldest: dict[int, float] = {}
-    for ended in sorted(change.end or 0 for change in lost):
-        oldest.setdefault(bisect_left(times, ended), ended)
-    newer = any((it.end or 0) > oldest.get(bisect_left(times, it.end or 0), inf) for it in kept)
-    if not lost or newer or len(crashes) in oldest:
+    for end_ns in sorted(change.end or 0 for change in lost):
+        oldest.setdefault(bisect_left(restarts_ns, end_ns), end_ns)
+    kept_ends = [change.end or 0 for change in kept]
+    has_kept_newer = any(end > oldest.get(bisect_left(restarts_ns, end), inf) for end in kept_ends)
+    has_loss_after_last_crash = len(crashes) in oldest
+    if not lost or has_kept_newer or has_loss_after_last_crash:
         return ()
-    everything = all((it.end or 0) > times[-1] for it in kept)
-    if not everything and comb(len(lost) + len(kept), len(lost)) * accident < 1:
-        return ()
-    return tuple(crashes[place][1] for place in sorted(oldest))
+    has_lost_everything = all(end > last_restart_ns for end in kept_ends)
+    if not has_lost_everything:
+        possible_losses = comb(len(lost) + len(kept), len(lost))
+        if possible_losses * accident < 1:
+            return ()
+    return tuple(faults[place] for place in sorted(oldest))
 
 
 def crash_that_emptied_all(record: RunRecord, before_ns: float) -> tuple[FaultRecord, ...]:
@@ -66,14 +72,16 @@ def crash_that_emptied_all(record: RunRecord, before_ns: float) -> tuple[FaultRe
     writes = [call for call in done if call.call.f in ("write", "add", "append")]
     erased = {call.call.key for call in record.history.operations if _may_erase(call)}
     for restart_ns, fault in crashes:
-        old: defaultdict[Value, set[Value]] = defaultdict(set)
-        for write in (write for write in writes if (write.end or 0) <= restart_ns <= before_ns):
-            old[write.call.key].add(written_value(write))
+        old_values: defaultdict[Value, set[Value]] = defaultdict(set)
+        for write in writes:
+            if (write.end or 0) <= restart_ns <= before_ns:
+                old_values[write.call.key].add(written_value(write))
         reads = [read for read in done if read.call.f == "read" and read.start > restart_ns]
-        shown = [(read.call.key, _values(read)) for read in reads if read.call.key in old]
-        emptied = {key for key, values in shown if not values} - erased
-        has_survivor = any(not old[key].isdisjoint(values) for key, values in shown)
-        if not has_survivor and sum(len(old[key]) for key in emptied) >= FEWEST_FORGOTTEN:
+        answers = [(read.call.key, _values(read)) for read in reads if read.call.key in old_values]
+        emptied = {key for key, values in answers if not values} - erased
+        has_survivor = any(not old_values[key].isdisjoint(values) for key, values in answers)
+        forgotten = sum(len(old_values[key]) for key in emptied)
+        if not has_survivor and forgotten >= FEWEST_FORGOTTEN:
             return (fault,)
     return ()
 
@@ -101,70 +109,100 @@ def crashes_of_all(record: RunRecord) -> list[tuple[float, FaultRecord]]:
     An answer that arrives before this time was sent before the crash.
     """
     leader = only_leader(record)
-    nodes = {leader} if leader else {*record.plan.nodes} if record.plan else set()
-    proven = (it for it in record.faults if it.had_any_effect)
-    crashes = [(it, fault) for fault in proven for it in fault.spans(Effect.DOWN)]
-    found: dict[float, FaultRecord] = {}
-    for last, fault in crashes:
-        active = [it for it, _ in crashes if it.start_ns <= last.start_ns <= (it.end_ns or inf)]
-        if nodes and nodes <= {node for it in active for node in it.nodes}:
-            found.setdefault(min(it.end_ns or inf for it in active), fault)
-    return sorted(found.items())
+    all_nodes = record.plan.nodes if record.plan else ()
+    needed = {leader} if leader else {*all_nodes}
+    proven = (fault for fault in record.faults if fault.had_any_effect)
+    crashes = [(span, fault) for fault in proven for span in fault.spans(Effect.DOWN)]
+    by_restart: dict[float, FaultRecord] = {}
+    for crash, fault in crashes:
+        at_ns = crash.start_ns
+        active = [span for span, _ in crashes if span.start_ns <= at_ns <= (span.end_ns or inf)]
+        down = {node for span in active for node in span.nodes}
+        if needed and needed <= down:
+            first_restart_ns = min(span.end_ns or inf for span in active)
+            by_restart.setdefault(first_restart_ns, fault)
+    return sorted(by_restart.items())
 
 
 def _fates(record: RunRecord, crashed_ns: float) -> tuple[list[Operation], list[Operation]]:
     """The acknowledged changes that are lost, and those that the final reads return."""
     operations = record.history.operations
-    if any(it.checker == LOG for it in record.results):
-        lost = {it.index: it for loss in losses_of_run(record) for it in loss.changes}
-        sends = (it for it in operations if it.call.f == SEND and it.outcome is Outcome.OK)
-        return [*lost.values()], [it for it in sends if it.index not in lost]
-    results: defaultdict[Value, list[Value]] = defaultdict(list)
-    counts = False  # Reads of counters return a number, those of sets a list.
+    if any(result.checker == LOG for result in record.results):
+        return _fates_of_sends(record)
+    finals: defaultdict[Value, list[Value]] = defaultdict(list)
+    has_numbers = False  # Reads of counters return a number, those of sets a list.
     for read in operations:
         if read.final and read.outcome is Outcome.OK:
-            counts |= isinstance(read.result, int)
+            has_numbers |= isinstance(read.result, int)
             found = read.result if isinstance(read.result, tuple) else (read.result,)
-            results[read.call.key] += found
-    opened = [it for it in operations if it.call.f == "open" and it.outcome is Outcome.OK]
-    if banks := [it for it in opened if it.call.key in results]:
-        empty = {key for key, balances in results.items() if not any(balances)}
-        return [it for it in banks if it.call.key in empty], [
-            it for it in banks if it.call.key not in empty
-        ]
+            finals[read.call.key] += found
+    opened = [call for call in operations if call.call.f == "open" and call.outcome is Outcome.OK]
+    if banks := [call for call in opened if call.call.key in finals]:
+        return _fates_of_banks(banks, finals)
     changes = [
-        it
-        for it in operations
-        if (it.call.function.read_by or it.call.function.blind)
-        and it.outcome is not Outcome.FAIL
-        and it.call.key in results
+        call
+        for call in operations
+        if (call.call.function.read_by or call.call.function.blind)
+        and call.outcome is not Outcome.FAIL
+        and call.call.key in finals
     ]
-    if counts and all(it.call.f in ADDS and isinstance(it.call.value, int) for it in changes):
-        return _fates_of_additions(changes, results, crashed_ns)
-    gone = (
-        it for it in losses_of_run(record) if kind_of(it.anomaly.kind).severity is Severity.LOST
+    is_counter = has_numbers and all(
+        call.call.f in ADDS and isinstance(call.call.value, int) for call in changes
     )
-    acknowledged = [it for it in changes if it.outcome is Outcome.OK]
-    return (
-        [change for loss in gone for change in loss.changes],
-        [it for it in acknowledged if written_value(it) in {*results[it.call.key]} - {None}],
-    )
+    if is_counter:
+        return _fates_of_additions(changes, finals, crashed_ns)
+    lost = [
+        change
+        for loss in losses_of_run(record)
+        if kind_of(loss.anomaly.kind).severity is Severity.LOST
+        for change in loss.changes
+    ]
+    acknowledged = [call for call in changes if call.outcome is Outcome.OK]
+    kept = [
+        call for call in acknowledged if written_value(call) in {*finals[call.call.key]} - {None}
+    ]
+    return lost, kept
+
+
+def _fates_of_sends(record: RunRecord) -> tuple[list[Operation], list[Operation]]:
+    """The lost and the kept messages of a log. A message is kept unless a check reports it."""
+    lost = {change.index: change for loss in losses_of_run(record) for change in loss.changes}
+    operations = record.history.operations
+    sends = (call for call in operations if call.call.f == SEND and call.outcome is Outcome.OK)
+    return [*lost.values()], [send for send in sends if send.index not in lost]
+
+
+def _fates_of_banks(
+    openings: Sequence[Operation], finals: Mapping[Value, Sequence[Value]]
+) -> tuple[list[Operation], list[Operation]]:
+    """The lost and the kept openings of banks. A bank is lost if it has no money at the end."""
+    empty = {key for key, balances in finals.items() if not any(balances)}
+    lost = [call for call in openings if call.call.key in empty]
+    kept = [call for call in openings if call.call.key not in empty]
+    return lost, kept
 
 
 def _fates_of_additions(
     additions: Sequence[Operation], results: Mapping[Value, Sequence[Value]], crashed_ns: float
 ) -> tuple[list[Operation], list[Operation]]:
-    """The same for counters. They show only whether everything before the last crash is lost."""
+    """The lost and the kept additions to counters.
+
+    A counter shows only whether everything before the last crash is lost. This is the case if the
+    additions after the crash explain its final value.
+    """
     lost: list[Operation] = []
     kept: list[Operation] = []
-    for key, found in results.items():
-        own = [it for it in additions if it.call.key == key]
-        before = [it for it in own if it.end is not None and it.end <= crashed_ns]
-        after = [it for it in own if it.end is None or it.end > crashed_ns]
-        least = sum(_delta(it) for it in after if it.end is not None)
-        value = max((it for it in found if isinstance(it, int)), default=0)
-        (lost if least <= value <= sum(map(_delta, after)) else kept).extend(before)
-        kept += [it for it in after if it.end is not None]
+    for key, final_values in results.items():
+        of_key = [call for call in additions if call.call.key == key]
+        before = [call for call in of_key if call.end is not None and call.end <= crashed_ns]
+        after = [call for call in of_key if call.end is None or call.end > crashed_ns]
+        answered_after = [call for call in after if call.end is not None]
+        final = max((value for value in final_values if isinstance(value, int)), default=0)
+        if sum(map(_delta, answered_after)) <= final <= sum(map(_delta, after)):
+            lost += before
+        else:
+            kept += before
+        kept += answered_after
     return lost, kept
 
 

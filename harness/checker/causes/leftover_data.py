@@ -35,13 +35,17 @@ class Unsent(NamedTuple):
 def leftover_data(
     record: RunRecord, anomaly: Anomaly, old_files: Sequence[str], earlier: Iterable[RunRecord]
 ) -> Cause | None:
-    """``earlier`` yields previous runs of the same servers. It is read only if necessary."""
+    """Rule: the run began with data that an earlier run had left.
+
+    ``old_files`` are the servers' files that are older than the run. ``earlier`` yields previous
+    runs of the same servers, and is read only if there is no such file.
+    """
     if gravity(anomaly.kind) < Severity.WRONG:  # Further data explains no loss.
         return None
     named = named_by(record, anomaly)
     keys = [anomaly.key, *(key for call in named for key, _ in _returned(call))]
-    found = filter(None, (_first_answer(record, key) for key in dict.fromkeys(keys)))
-    unsent = next((one for one in found if _explains(record, one, named)), None)
+    first_answers = filter(None, (_first_answer(record, key) for key in dict.fromkeys(keys)))
+    unsent = next((answer for answer in first_answers if _explains(record, answer, named)), None)
     if unsent is None:
         return None
     if old_files:
@@ -58,16 +62,22 @@ def leftover_data(
 
 
 def _first_answer(record: RunRecord, key: Value) -> Unsent | None:
+    """The first read of a key, with its values that no client had sent by then.
+
+    For a counter, these are the values above the sum of all that was sent.
+    """
     calls = record.history.operations
-    read = next((call for call in calls if any(key == own for own, _ in _returned(call))), None)
+    read = next(
+        (call for call in calls if any(key == call_key for call_key, _ in _returned(call))), None
+    )
     if read is None:
         return None
     values = _of_key(_returned(read), key)
     before = (call for call in calls if call.start <= end_of(read))
-    sent = [value for call in before for own, value in _sent(call) if own == key]
+    sent = [value for call in before for call_key, value in _sent(call) if call_key == key]
     if _has_sums(record):
-        most = sum(max(0, value) if isinstance(value, int) else 1 for value in sent)
-        values = {value for value in values if isinstance(value, int) and value > most}
+        highest_sum = sum(max(0, value) if isinstance(value, int) else 1 for value in sent)
+        values = {value for value in values if isinstance(value, int) and value > highest_sum}
     else:
         values -= {*_atoms(tuple(sent))}
     return Unsent(read, key, values)
@@ -76,7 +86,9 @@ def _first_answer(record: RunRecord, key: Value) -> Unsent | None:
 def _explains(record: RunRecord, unsent: Unsent, named: Iterable[Operation]) -> bool:
     """Whether the proof of a violation has the old data. Each sum of a counter includes it."""
     seen = {value for call in named for value in _of_key(_returned(call), unsent.key)}
-    return bool(seen and unsent.values if _has_sums(record) else seen & unsent.values)
+    if _has_sums(record):
+        return bool(seen and unsent.values)
+    return bool(seen & unsent.values)
 
 
 def _has_left(other: RunRecord, record: RunRecord) -> bool:
@@ -85,25 +97,26 @@ def _has_left(other: RunRecord, record: RunRecord) -> bool:
     Values repeat in each run, so a defect could fit one key by chance.
     """
     calls = other.history.operations
-    is_found = False
+    has_leftover = False
     finals = [pair for call in calls if call.final for pair in _returned(call)]
     sent = [pair for call in calls for pair in _sent(call)]
     for key in [*dict(finals)][:_COMPARED_KEYS]:
-        final = _of_key(finals, key)
+        left_values = _of_key(finals, key)
         first = _first_answer(record, key)
-        if not (final and first):
+        if not (left_values and first):
             continue
-        seen = _of_key(_returned(first.read), key)
+        first_values = _of_key(_returned(first.read), key)
         if _has_sums(record):
-            fits = _largest(final) <= _largest(seen)
-            is_written = _largest(final) > 0
+            fits = _largest(left_values) <= _largest(first_values)
+            is_written = _largest(left_values) > 0
         else:
-            fits = bool(seen) and (not first.values or first.values <= final <= seen)
-            is_written = bool(final & _of_key(sent, key))
+            is_explained = not first.values or first.values <= left_values <= first_values
+            fits = bool(first_values) and is_explained
+            is_written = bool(left_values & _of_key(sent, key))
         if not fits:
             return False
-        is_found |= is_written and bool(first.values)
-    return is_found
+        has_leftover |= is_written and bool(first.values)
+    return has_leftover
 
 
 def _has_sums(record: RunRecord) -> bool:

@@ -64,11 +64,12 @@ def shared_guess(small: RunRecord, anomaly: Anomaly, known: Finding | None) -> s
     """The likely cause of a reduced run: a broken file, or a guess that both runs have."""
     if words := broken_file(small, anomaly):
         return words
-    own = small.ending.own
-    # That a server exits is only a symptom.
-    if own and known and own.cause_id == known.cause_id and own.cause_id not in ("", causes.EXITS):
-        return own.cause or causes.sentence_about(own.cause_id)
-    return ""
+    reduced = small.ending.own
+    if not (reduced and known and reduced.cause_id == known.cause_id):
+        return ""
+    if reduced.cause_id in ("", causes.EXITS):  # That a server exits is only a symptom.
+        return ""
+    return reduced.cause or causes.sentence_about(reduced.cause_id)
 
 
 def diagnosed(record: RunRecord, diagnosis: Diagnosis) -> Cause:
@@ -90,10 +91,14 @@ def _crash_details(record: RunRecord) -> tuple[str, ...]:
 
 
 def _empty_value(record: RunRecord, anomaly: Anomaly) -> Cause | None:
-    """A value that has lost its content cannot be told from the one that was written empty."""
+    """Hint: the wrong read returned the value that stands for an empty one in this run.
+
+    A value that has lost its content cannot be told from the one that was written empty.
+    """
     spec = record.plan.spec if record.plan else None
     has_empty = spec and spec.dataset == LARGE and not spec.sql and Payloads.of(spec.seed).has_empty
-    if not (has_empty and (read := culprit_of(record, anomaly)) and read.result == EMPTY):
+    read = culprit_of(record, anomaly) if has_empty else None
+    if not (read and read.result == EMPTY):
         return None
     words = (
         f"If the client takes bytes or text, {EMPTY} stands for an empty value in this run. "
@@ -129,7 +134,7 @@ def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
                     f"{first.sentence} This was the first violation inside the nodes, "
                     f"{show_ms(max(0, at_ns))} into the run."
                 )
-            evidence += doubts(record, at_ns) if evidence else ()
+                evidence += doubts(record, at_ns)
             name = causes.OF_TRACES.get(first.kind, first.kind)
             return Cause(name, next(iter(first.nodes), None), at_ns, tuple(evidence))
     return None

@@ -54,46 +54,58 @@ def without_majority(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: lost writes were acknowledged while a fault kept a majority from storing them."""
     lost = lost_changes(record, anomaly)
     for fault, watch in watches(record.faults):
-        if fitting := [
-            it for it in lost if watch.since_ns <= it.start <= end_of(it) <= watch.until_ns
-        ]:
-            words = f"{_share(fitting, lost)} while {watch.condition} ({short_name(fault)})."
-            if fault.took_effect.figures.get(HELD_SYNCS) == 0:
-                words += f" No sync began at {listed(fault.nodes_with(Effect.SYNCS_HELD))}."
-                return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
-            if record.plan and len(record.plan.nodes) == 1:
-                words += " The system does not wait until a write is synced."
-                return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
-            words += " The system does not wait until a majority has stored a write."
-            return Cause(causes.UNREPLICATED, None, fitting[0].end, (words,))
+        fitting = [
+            write
+            for write in lost
+            if watch.since_ns <= write.start <= end_of(write) <= watch.until_ns
+        ]
+        if not fitting:
+            continue
+        words = f"{_share(fitting, lost)} while {watch.condition} ({short_name(fault)})."
+        if fault.took_effect.figures.get(HELD_SYNCS) == 0:
+            words += f" No sync began at {listed(fault.nodes_with(Effect.SYNCS_HELD))}."
+            return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
+        if record.plan and len(record.plan.nodes) == 1:
+            words += " The system does not wait until a write is synced."
+            return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
+        words += " The system does not wait until a majority has stored a write."
+        return Cause(causes.UNREPLICATED, None, fitting[0].end, (words,))
     return None
 
 
 def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a leader accepted writes during a partition, and they were discarded later."""
-    crashed = {(it.node, it.start) for it in record.roles if it.role == "down"}
+    crashed = {(span.node, span.start) for span in record.roles if span.role == "down"}
     # Leaders that crashed are left out, because their writes are on disk.
-    found = [it for it in _leaders_in_partitions(record) if (it.node, it.end) not in crashed]
+    leaders = [
+        leader
+        for leader in _leaders_in_partitions(record)
+        if (leader.node, leader.end) not in crashed
+    ]
     lost = lost_changes(record, anomaly)
     fitting: Sequence[Operation] = [
-        item
-        for item in lost
-        if any(it.node == _writer(record, item) and it.has(item) for it in found)
+        write
+        for write in lost
+        if any(leader.node == _writer(record, write) and leader.has(write) for leader in leaders)
     ]
     if len(fitting) < MOST * len(lost):
         # Other nodes may have forwarded their clients' writes to that leader.
-        fitting = _explained_by(record, lost, lambda item: any(it.has(item) for it in found))
-    shown = [it for it in found if any(map(it.has, fitting))]
-    if not shown:
+        fitting = _explained_by(
+            record, lost, lambda write: any(leader.has(write) for leader in leaders)
+        )
+    involved = [leader for leader in leaders if any(map(leader.has, fitting))]
+    if not involved:
         return None
-    first = shown[0]
+    first = involved[0]
     who = f"{first.node} remained leader and accepted writes"
     if first.other:
         who = f"{listed(sorted((first.node, first.other)))} were both leader"
-    names = tuple(
-        dict.fromkeys(short_name(it.fault) for it in shown if it.fault is not first.fault)
+    other_faults = tuple(
+        dict.fromkeys(
+            short_name(leader.fault) for leader in involved if leader.fault is not first.fault
+        )
     )
-    again = f" The same happened during {listed(names)}." if names else ""
+    again = f" The same happened during {listed(other_faults)}." if other_faults else ""
     share = f" {_share(fitting, lost)} during this time." if len(lost) > 1 else ""
     words = (
         f"{who} during {long_name(first.fault)}. When it ended, the "
@@ -117,26 +129,29 @@ def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | N
     for period in isolations(record.faults, nodes):
         if last_lost_ns + BEFORE_CRASH_NS < period.since:
             continue  # The lost writes are much older than this partition.
-        if writes := [
-            item
-            for item in changes
-            if period.since + MARGIN_NS <= item.start
-            and end_of(item) <= min(period.until, at_ns)
-            and _writer(record, item) == period.node
-            and period.node in {leader.node for leader in leaders_at(record, item.start)}
-        ]:
-            # Only the writes before the anomaly are counted.
-            number = f"{'at least ' if at_ns < period.until else ''}{len(writes):,}"
-            words = (
-                f"{period.node} was cut off from the majority {show_ms(period.since)} into the "
-                f"run, but acknowledged {number} more {plural(len(writes), 'write')} as "
-                "leader. The system does not wait until a majority has stored a write."
-            )
-            read = culprit_of(record, anomaly)
-            if read and shows_data(read) and read.node == period.node:
-                is_cut_off = period.since <= read.start and end_of(read) <= period.until
-                words = circumstances(record, read)[0] if is_cut_off else words
-            return Cause(causes.UNREPLICATED, period.node, writes[0].end, (words,))
+        writes = [
+            write
+            for write in changes
+            if period.since + MARGIN_NS <= write.start
+            and end_of(write) <= min(period.until, at_ns)
+            and _writer(record, write) == period.node
+            and period.node in {leader.node for leader in leaders_at(record, write.start)}
+        ]
+        if not writes:
+            continue
+        # Only the writes before the anomaly are counted.
+        number = f"{'at least ' if at_ns < period.until else ''}{len(writes):,}"
+        words = (
+            f"{period.node} was cut off from the majority {show_ms(period.since)} into the "
+            f"run, but acknowledged {number} more {plural(len(writes), 'write')} as "
+            "leader. The system does not wait until a majority has stored a write."
+        )
+        read = culprit_of(record, anomaly)
+        if read and shows_data(read) and read.node == period.node:
+            is_cut_off = period.since <= read.start and end_of(read) <= period.until
+            if is_cut_off:
+                words = circumstances(record, read)[0]
+        return Cause(causes.UNREPLICATED, period.node, writes[0].end, (words,))
     return None
 
 
@@ -159,7 +174,7 @@ def not_on_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     how = f"{how_ended(crashes[0])} ({', '.join(map(short_name, crashes))})"
     leader = only_leader(record)
     at_ns = crashes[0].began_ns
-    if leader and any(it.nodes_with(Effect.DOWN) == (leader,) for it in crashes):
+    if leader and any(crash.nodes_with(Effect.DOWN) == (leader,) for crash in crashes):
         words = (
             f"Acknowledged data was lost when {leader}, the only leader, was {how}. It keeps its "
             "data only in memory, or does not sync it to disk before it acknowledges it."
@@ -178,45 +193,48 @@ def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> Cause | Non
     The node that crashed had acknowledged them, or was the leader.
     """
     lost = lost_changes(record, anomaly)
-    spans = [(fault, it) for fault in record.faults for it in fault.spans(Effect.DOWN)]
-    crashes = [(fault, node, it.start_ns) for fault, it in spans for node in it.nodes]
+    spans = [(fault, span) for fault in record.faults for span in fault.spans(Effect.DOWN)]
+    crashes = [(fault, node, span.start_ns) for fault, span in spans for node in span.nodes]
 
     def holders(item: Operation) -> set[str | None]:
-        return {item.node, *(it.node for it in leaders_at(record, item.start))}
+        return {item.node, *(leader.node for leader in leaders_at(record, item.start))}
 
     def until_crash(item: Operation) -> int:
+        """The time from the answer to the next crash of a holder. Over the limit without one."""
         gaps = (at - item.end for _, node, at in crashes if item.end and node in holders(item))
         known = [max(0, gap) for gap in gaps if gap >= -IN_FLIGHT_NS]
         return min(known, default=BEFORE_CRASH_NS + 1)
 
+    # The window before the crashes is as short as possible, but has most of the lost writes.
     gaps = sorted(map(until_crash, lost))
-    longest = max(IN_FLIGHT_NS, gaps[max(0, round(len(gaps) * MOST) - 1)] if gaps else 0)
-    if longest > BEFORE_CRASH_NS:
+    last_covered = max(0, round(len(gaps) * MOST) - 1)
+    window_ns = max(IN_FLIGHT_NS, gaps[last_covered]) if gaps else IN_FLIGHT_NS
+    if window_ns > BEFORE_CRASH_NS:
         return None
-    fitting = _explained_by(record, lost, lambda item: until_crash(item) <= longest)
+    fitting = _explained_by(record, lost, lambda item: until_crash(item) <= window_ns)
     if not fitting:
         return None
-    shown = [
+    involved = [
         (fault, node)
         for fault, node, at in crashes
         if any(
-            node in holders(item) and -IN_FLIGHT_NS <= at - (item.end or 0) <= longest
+            node in holders(item) and -IN_FLIGHT_NS <= at - (item.end or 0) <= window_ns
             for item in fitting
         )
     ]
-    nodes = sorted({node for _, node in shown})
-    how = (
-        f"{how_ended(shown[0][0])} ({', '.join(dict.fromkeys(short_name(it) for it, _ in shown))})"
-    )
+    first_fault, first_node = involved[0]
+    nodes = sorted({node for _, node in involved})
+    fault_names = dict.fromkeys(short_name(fault) for fault, _ in involved)
+    how = f"{how_ended(first_fault)} ({', '.join(fault_names)})"
     verb, pronoun = ("was", "it") if len(nodes) == 1 else ("were", "they")
-    before = f"in the last {show_ms(longest)} before"
+    before = f"in the last {show_ms(window_ns)} before"
     when = f"by {listed(nodes)} {before} {pronoun}"
     if any(item.node not in nodes for item in fitting):
         when = f"{before} the {plural(len(nodes), 'leader')} {listed(nodes)}"
     words = f"{_share(fitting, lost)} {when} {verb} {how}."
     is_alone = record.plan is not None and len(record.plan.nodes) == 1
     cause = causes.NOT_ON_DISK if is_alone else causes.UNREPLICATED
-    return Cause(cause, shown[0][1], fitting[0].end, (words,))
+    return Cause(cause, first_node, fitting[0].end, (words,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -239,15 +257,12 @@ class _Discarded:
 
 
 def _leaders_in_partitions(record: RunRecord) -> Iterator[_Discarded]:
+    """Yields the losing leader of each partition that cut off a leader.
+
+    This is the old leader, unless it has outlasted all leaders that were elected meanwhile.
+    """
     nodes = record.plan.nodes if record.plan else ()
-    leading: list[RoleSpan] = []
-    for span in (it for it in record.roles if it.role == "leader"):
-        before = leading[-1] if leading else span
-        replaced = not before.sure and before.term == span.term  # Another node was leader.
-        if (before.node, before.end) == (span.node, span.start) and not replaced:
-            leading[-1] = replace(span, start=before.start)
-        else:
-            leading.append(span)
+    leading = _leaderships(record)
     faults = {fault.id: fault for fault in record.faults}
     for period in isolations(record.faults, nodes):
         fault = faults[period.fault]
@@ -256,14 +271,32 @@ def _leaders_in_partitions(record: RunRecord) -> Iterator[_Discarded]:
             if old.node != period.node or not old.start <= start < old.end:
                 continue
             end = old.end - record.uncertainty_ns
-            after = [it for it in leading if it.node != old.node and start < it.start < end]
-            new = max(after, key=lambda it: it.end, default=None)
+            rivals = [
+                span for span in leading if span.node != old.node and start < span.start < end
+            ]
+            new = max(rivals, key=lambda span: span.end, default=None)
             if new is None or new.end >= old.end:
                 # The last rival may have been elected only after this partition.
-                rival = min(after, key=lambda span: span.start).node if after else None
-                yield _Discarded(fault, old.node, start, old.end, rival)
+                rival = min(rivals, key=lambda span: span.start).node if rivals else None
+                yield _Discarded(fault, old.node, start, old.end, other=rival)
             else:
-                yield _Discarded(fault, new.node, new.start, new.end, old.node)
+                yield _Discarded(fault, new.node, new.start, new.end, other=old.node)
+
+
+def _leaderships(record: RunRecord) -> list[RoleSpan]:
+    """The periods in which each node was leader. Adjacent periods of one node become one."""
+    leading: list[RoleSpan] = []
+    for span in record.roles:
+        if span.role != "leader":
+            continue
+        before = leading[-1] if leading else span
+        is_adjacent = (before.node, before.end) == (span.node, span.start)
+        was_replaced = not before.sure and before.term == span.term  # Another node was leader.
+        if is_adjacent and not was_replaced:
+            leading[-1] = replace(span, start=before.start)
+        else:
+            leading.append(span)
+    return leading
 
 
 def lost_changes(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
@@ -274,12 +307,12 @@ def lost_changes(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     """
     if kind_of(anomaly.kind).severity is not Severity.LOST or not record.faults:
         return ()
-    alike = [it for it in losses_of_run(record) if it.anomaly.kind == anomaly.kind]
+    alike = [loss for loss in losses_of_run(record) if loss.anomaly.kind == anomaly.kind]
     if not alike and len(anomaly.operations) <= 2:
         # An anomaly with more operations comes from a search. Not all of them are lost.
         return having(acknowledged_changes(record), "index", anomaly.operations)
-    known = all(it.changes for it in alike)
-    return [change for it in alike for change in it.changes] if known else ()
+    are_all_known = all(loss.changes for loss in alike)
+    return [change for loss in alike for change in loss.changes] if are_all_known else ()
 
 
 def _explained_by(
@@ -294,8 +327,8 @@ def _explained_by(
     if not fitting or len(fitting) < MOST * len(lost):
         return ()
     changes = acknowledged_changes(record)
-    share = sum(map(fits, changes)) / len(changes)
-    return fitting if share ** len(fitting) <= ACCIDENT else ()
+    chance_to_fit = sum(map(fits, changes)) / len(changes)
+    return fitting if chance_to_fit ** len(fitting) <= ACCIDENT else ()
 
 
 def _share(fitting: Sequence[Operation], lost: Sequence[Operation]) -> str:

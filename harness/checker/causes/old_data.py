@@ -52,14 +52,14 @@ def old_copy(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     words = outdated or behind or _missed_the_write(record, anomaly, culprit)
     # Several causes fit the other cases. A follower that is cut off may have asked an old leader,
     # and a new leader may lack a write because the write was lost.
-    name = causes.LAGGING_FOLLOWER if behind and shows_data(culprit) else ""
-    return Cause(name, culprit.node, culprit.end, (words,)) if words else None
+    cause_id = causes.LAGGING_FOLLOWER if behind and shows_data(culprit) else ""
+    return Cause(cause_id, culprit.node, culprit.end, (words,)) if words else None
 
 
 def _was_current(record: RunRecord, anomaly: Anomaly, culprit: Operation) -> bool:
     """Whether the node had applied the entries of all operations that contradict its answer."""
-    others = [it.position for it in named_by(record, anomaly) if it.index != culprit.index]
-    known = [it for it in others if it is not None]
+    positions = [call.position for call in named_by(record, anomaly) if call.index != culprit.index]
+    known = [position for position in positions if position is not None]
     return bool(known) and max(known) <= (culprit.position or -1)
 
 
@@ -78,27 +78,32 @@ def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -
     """
     node = culprit.node or ""
     at_ns = end_of(culprit)
-    before = [it for it in named_by(record, anomaly) if it.end and it.end < culprit.start]
+    before = [call for call in named_by(record, anomaly) if call.end and call.end < culprit.start]
     newer = max(before, key=end_of, default=None)
     nodes = record.plan.nodes if record.plan else ()
     if newer is None or node not in nodes or newer.node not in nodes:
         return ""
-    faults = [it for it in record.faults if it.began_ns is not None and it.began_ns <= at_ns]
-    sources = {newer.node, *(it.node for it in leaders_at(record, end_of(newer)))}
-    if any(cut_off_since(record, it or "", end_of(newer)) is not None for it in sources):
+    faults = [
+        fault for fault in record.faults if fault.began_ns is not None and fault.began_ns <= at_ns
+    ]
+    newer_ns = end_of(newer)
+    sources = {newer.node, *(leader.node for leader in leaders_at(record, newer_ns))}
+    if any(cut_off_since(record, source or "", newer_ns) is not None for source in sources):
         return ""  # The mistake may be that the write was acknowledged.
     for fault in faults:
-        apart = sorted(it for it in sources if it and separates(fault, it, node))
-        since = culprit.start - (fault.healing_ns or fault.ended_ns or at_ns)
-        if apart and fault.in_force(end_of(newer)) and since <= CATCHING_UP_NS:
-            state = f"had ended {show_ms(since)} before the read" if since > 0 else "still lasted"
+        apart = sorted(source for source in sources if source and separates(fault, source, node))
+        since_heal_ns = culprit.start - (fault.healing_ns or fault.ended_ns or at_ns)
+        if apart and fault.in_force(newer_ns) and since_heal_ns <= CATCHING_UP_NS:
+            state = "still lasted"
+            if since_heal_ns > 0:
+                state = f"had ended {show_ms(since_heal_ns)} before the read"
             return (
                 f"The answer came from {node}. When “{newer.words()}” was answered, "
                 f"{long_name(fault)} separated {node} from {listed(apart)}, and it {state}. "
                 f"So {node} answered from a copy that had not got the write."
             )
     # After a crash, a node may have lost data. After a partition, writes may have been discarded.
-    if faults or newer.node == node or any(it.role == "leader" for it in record.roles):
+    if faults or newer.node == node or any(span.role == "leader" for span in record.roles):
         return ""
     return (
         f"The answer came from {node}, {show_ms(culprit.start - end_of(newer))} after {newer.node} "
@@ -115,9 +120,10 @@ def old_leader(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if culprit.call.function.local:  # Any node may answer such a call.
         return None
     role = role_at(record, culprit.node, end_of(culprit))
-    if role and role.role == "leader" and (words := _cut_off_or_replaced(record, culprit, role)):
-        return Cause(causes.OLD_LEADER, culprit.node, culprit.end, (words,))
-    return None
+    if not role or role.role != "leader":
+        return None
+    words = _cut_off_or_replaced(record, culprit, role)
+    return Cause(causes.OLD_LEADER, culprit.node, culprit.end, (words,)) if words else None
 
 
 def discarded_value(record: RunRecord, anomaly: Anomaly) -> Cause | None:
@@ -130,18 +136,20 @@ def discarded_value(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     role = role_at(record, node, at_ns)
     if isolated := _cut_off_or_replaced(record, culprit, role):
         return Cause(causes.UNCOMMITTED_READ, node, at_ns, (isolated,))
-    # If the node crashes first, the crash may be the cause.
-    ends = [
-        it
-        for it in record.roles
-        if it.start > at_ns and it.role == ("down" if it.node == node else "leader")
+    if role is None or role.role != "leader":
+        return None
+    crashes_and_elections = [
+        span
+        for span in record.roles
+        if span.start > at_ns and span.role == ("down" if span.node == node else "leader")
     ]
-    end = min(ends, key=lambda it: it.start, default=None)
-    if role is None or role.role != "leader" or end is None or end.node == node:
+    first = min(crashes_and_elections, key=lambda span: span.start, default=None)
+    # If the node crashes first, the crash may be the cause.
+    if first is None or first.node == node:
         return None
     words = (
         f"{node} was the leader and returned the value although its write was not acknowledged. "
-        f"Then {end.node} became the leader, and the write was discarded."
+        f"Then {first.node} became the leader, and the write was discarded."
     )
     return Cause(causes.UNCOMMITTED_READ, node, at_ns, (words,))
 
@@ -152,10 +160,10 @@ def _cut_off_or_replaced(record: RunRecord, culprit: Operation, role: RoleSpan |
     replaced = (
         role is not None
         and role.role == "leader"
-        and any(it.term > role.term for it in leaders_at(record, at_ns))
+        and any(leader.term > role.term for leader in leaders_at(record, at_ns))
     )
-    since = cut_off_since(record, culprit.node or "", at_ns)
-    isolated = since is not None and since <= culprit.start
+    cut_off_ns = cut_off_since(record, culprit.node or "", at_ns)
+    isolated = cut_off_ns is not None and cut_off_ns <= culprit.start
     return circumstances(record, culprit)[0] if isolated or replaced else ""
 
 
@@ -178,9 +186,10 @@ def _new_leader(record: RunRecord, culprit: Operation) -> str:
     leader = newest(culprit)
     if since is None or leader is None or since > JUST_ELECTED_NS:
         return ""
-    times = [since_election(it) for it in record.history.operations if shows_data(it)]
+    times = [since_election(call) for call in record.history.operations if shows_data(call)]
     known = [time for time in times if time is not None]
-    if sum(time <= since for time in known) > RARE * len(known):
+    equally_early_reads = sum(time <= since for time in known)
+    if equally_early_reads > RARE * len(known):
         return ""
     who = "it" if leader.node == culprit.node else leader.node
     return f"The answer came from {culprit.node}, {show_ms(since)} after {who} had become leader."
@@ -193,21 +202,23 @@ def _lagging_follower(
     node = culprit.node or ""
     at_ns = end_of(culprit)
     # The leader itself has every write that it acknowledged.
-    known = [it.end or 0 for it in named_by(record, anomaly) if not shows_data(it)]
-    since = min(max(known, default=0), culprit.start) - JUST_ELECTED_NS
+    write_ends = [call.end or 0 for call in named_by(record, anomaly) if not shows_data(call)]
+    last_write_ns = max(write_ends, default=0)
+    since_ns = min(last_write_ns, culprit.start) - JUST_ELECTED_NS
     leaders = {
-        it.node
-        for it in record.roles
-        if it.role == "leader" and since < it.end and it.start <= at_ns
+        span.node
+        for span in record.roles
+        if span.role == "leader" and since_ns < span.end and span.start <= at_ns
     }
-    isolated = any(cut_off_since(record, it, at_ns) is not None for it in (*leaders, node))
+    isolated = any(cut_off_since(record, name, at_ns) is not None for name in (*leaders, node))
     if len(leaders) != 1 or node in leaders or role is None or isolated:
         return ""
+    (leader,) = leaders
     # Roles are only sampled, so a node that has just restarted may already lead.
-    leader_then = role_at(record, min(leaders), at_ns)
+    leader_then = role_at(record, leader, at_ns)
     if not (leader_then and leader_then.role == "leader" and (role.sure or leader_then.sure)):
         return ""
     return (
         f"The answer came from {node}, which was not the leader. Its copy was behind that of "
-        f"{min(leaders)}, the leader during the whole time."
+        f"{leader}, the leader during the whole time."
     )

@@ -22,15 +22,18 @@ def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: calls of an application overlapped, and there had been no fault."""
     if anomaly.kind == BROKEN_RULE:
         return _nearest_fault(record, anomaly)
-    for it in (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE):
+    anomalies = (other for result in record.results for other in result.anomalies)
+    wrong_alone = next((other for other in anomalies if other.kind == WRONG_ALONE), None)
+    if wrong_alone is not None:
         mistake = "The application or its rule has a mistake, because one client alone shows this."
-        return Cause(evidence=(mistake if it == anomaly else it.sentence,))
+        return Cause(evidence=(mistake if wrong_alone == anomaly else wrong_alone.sentence,))
     pairs = combinations(named_by(record, anomaly), 2)
     overlap = any(one.end is not None and other.start <= one.end for one, other in pairs)
-    if not overlap or any(it.asked_ns <= (anomaly.at_ns or 0) for it in record.faults):
+    if not overlap or any(fault.asked_ns <= (anomaly.at_ns or 0) for fault in record.faults):
         return None
     words = ["This looks like a race, because calls overlapped and there had been no fault."]
-    if record.plan and (level := record.plan.spec.isolation) not in ("", SERIALIZABLE):
+    level = record.plan.spec.isolation if record.plan else ""
+    if level not in ("", SERIALIZABLE):
         words.append(
             f"The level {level} allows some races. Add a lock or a constraint, or try "
             "--isolation serializable."

@@ -56,21 +56,24 @@ def applied_twice(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a client sent a request again, so the log contains it twice."""
     if anomaly.kind not in TWICE:
         return None
-    on_key = [it for it in acknowledged_changes(record) if it.call.key == anomaly.key]
-    places: dict[Value, Operation] = {it.position: it for it in on_key if it.position is not None}
-    found = (result.figures.get(REPEATED) for result in record.results)
-    pairs = [pair for pairs in found if isinstance(pairs, tuple) for pair in pairs]
+    on_key = [call for call in acknowledged_changes(record) if call.call.key == anomaly.key]
+    by_position: dict[Value, Operation] = {
+        call.position: call for call in on_key if call.position is not None
+    }
+    # Each pair has the two positions in the log at which one request stands.
+    figures = (result.figures.get(REPEATED) for result in record.results)
+    pairs = [pair for figure in figures if isinstance(figure, tuple) for pair in figure]
     for pair in pairs:
         first, second = pair if isinstance(pair, tuple) else (None, None)
-        item = next((places[it] for it in (second, first) if it in places), None)
-        if item is not None and item.start <= (anomaly.at_ns or 0):
-            active = [long_name(it) for it in record.faults if it.in_force(item.start)]
+        request = by_position.get(second, by_position.get(first))
+        if request is not None and request.start <= (anomaly.at_ns or 0):
+            active = [long_name(fault) for fault in record.faults if fault.in_force(request.start)]
             during = f" during {listed(active)}" if active else ""
             words = (
-                f"“{item.words()}” was sent again after no answer had come{during}. The log has it "
-                f"twice, as entries {first} and {second}, and it took effect both times."
+                f"“{request.words()}” was sent again after no answer had come{during}. The log "
+                f"has it twice, as entries {first} and {second}, and it took effect both times."
             )
-            return Cause(causes.APPLIED_TWICE, item.node, item.start, (words,))
+            return Cause(causes.APPLIED_TWICE, request.node, request.start, (words,))
     return None
 
 
@@ -82,20 +85,21 @@ def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     def waited_ns(item: Operation) -> float:
         return inf if item.end is None else item.end - item.start
 
-    found = _of_same_kind(record, anomaly)
-    # An anomaly names only the first addition of an element that was added several times.
-    named = [{it.call for it in named_by(record, one)} for one in found or [anomaly]]
-    blind = [it for it in record.history.operations if it.call.function.blind]
-    adds = [[it for it in blind if it.call in calls] for calls in named]
-    longest = [max(map(waited_ns, some)) for some in adds if some]
-    least = min(longest, default=0)
-    waits = [*map(waited_ns, blind)]
-    share = sum(it >= least for it in waits) / max(1, len(waits))
-    if least < RETRY_NS or share ** len(longest) > ACCIDENT:
+    additions = [call for call in record.history.operations if call.call.function.blind]
+    longest_waits: list[float] = []
+    for violation in _of_same_kind(record, anomaly) or [anomaly]:
+        # An anomaly names only the first addition of an element that was added several times.
+        named = {call.call for call in named_by(record, violation)}
+        if waits := [waited_ns(call) for call in additions if call.call in named]:
+            longest_waits.append(max(waits))
+    least_ns = min(longest_waits, default=0)
+    slow_additions = sum(waited_ns(call) >= least_ns for call in additions)
+    slow_share = slow_additions / max(1, len(additions))
+    if least_ns < RETRY_NS or slow_share ** len(longest_waits) > ACCIDENT:
         return None
-    how = (
-        "got no answer" if least == inf else f"waited {show_ms(int(least))} or longer for an answer"
-    )
+    how = "got no answer"
+    if least_ns != inf:
+        how = f"waited {show_ms(int(least_ns))} or longer for an answer"
     words = (
         f"What took effect twice are requests that {how}. The client, its library or a node "
         f"probably sent them again. {_ADVICE}"
@@ -115,7 +119,8 @@ def refused_repetition(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         until_ns = max(map(end_of, named), default=0)
         return next((one for one in failed if one.call in asked and one.start <= until_ns), None)
 
-    if not ((refused := refusal(anomaly)) and all(map(refusal, _of_same_kind(record, anomaly)))):
+    refused = refusal(anomaly)
+    if not (refused and all(map(refusal, _of_same_kind(record, anomaly)))):
         return None
     words = (
         f"A refused request may have taken effect. “{refused.words()}” on {refused.call.key} was "
@@ -127,7 +132,8 @@ def refused_repetition(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 def retried(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: something took effect twice, and the clients repeat requests."""
     is_twice = anomaly.kind in (*TWICE, *_SUMS, findings.DUPLICATE_ELEMENTS)
-    if not (is_twice and (words := _retries(record, anomaly))):
+    words = _retries(record, anomaly) if is_twice else ""
+    if not words:
         return None
     return Cause(causes.APPLIED_TWICE, evidence=(f"{words} {_ADVICE}",))
 
@@ -135,7 +141,8 @@ def retried(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 def perhaps_retried(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a repeated change can also look like old data, or like a refusal that took effect."""
     is_gone = anomaly.kind in (findings.LOST_ELEMENT, findings.LOST_ADDITION)
-    if is_gone or not (words := _retries(record, anomaly)):
+    words = "" if is_gone else _retries(record, anomaly)
+    if not words:
         return None
     words += " A change in this violation may have been repeated. Run again without retries."
     return Cause(evidence=(words,))
@@ -146,13 +153,13 @@ def _retries(record: RunRecord, anomaly: Anomaly) -> str:
 
     Each violation of the kind must have a change that ran during such a fault.
     """
-    hidden = [(fault, words) for fault in record.faults if (words := _hidden(record, fault))]
+    hiding_faults = [(fault, words) for fault in record.faults if (words := _hidden(record, fault))]
 
     def evidence(violation: Anomaly) -> str:
         changes = _changes_behind(record, violation)
-        return next((words for fault, words in hidden if _during(fault, changes)), "")
+        return next((words for fault, words in hiding_faults if _during(fault, changes)), "")
 
-    fits_all = hidden and all(map(evidence, _of_same_kind(record, anomaly)))
+    fits_all = hiding_faults and all(map(evidence, _of_same_kind(record, anomaly)))
     return evidence(anomaly) if fits_all else ""
 
 
@@ -194,7 +201,10 @@ def _during(fault: FaultRecord, calls: Iterable[Operation]) -> list[Operation]:
 
 
 def _changes_behind(record: RunRecord, anomaly: Anomaly) -> list[Operation]:
-    """The changes of a proof, and equal ones. Any earlier addition is part of a wrong sum."""
+    """The changes that a proof names, and equal ones that began before its end.
+
+    For a wrong sum, all earlier changes of the key count, because each is part of the sum.
+    """
     named = named_by(record, anomaly)
     until_ns = max(map(end_of, named), default=0)
     asked = {call.call for call in named}
@@ -226,13 +236,15 @@ def refused_but_applied(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
     This is possible because other nodes had already received the request.
     """
-    for item in named_by(record, anomaly):
-        if item.outcome is Outcome.FAIL and item.node and item.end:
-            before, after = (role_at(record, item.node, at) for at in (item.start, item.end))
-            if before and after and before.role == "leader" != after.role:
-                words = (
-                    f"{item.node} refused “{item.words()}” when it stopped being the leader. Other "
-                    "nodes had already received it, and it took effect."
-                )
-                return Cause(causes.REFUSED_BUT_APPLIED, item.node, item.end, (words,))
+    for call in named_by(record, anomaly):
+        if not (call.outcome is Outcome.FAIL and call.node and call.end):
+            continue
+        before = role_at(record, call.node, call.start)
+        after = role_at(record, call.node, call.end)
+        if before and after and before.role == "leader" and after.role != "leader":
+            words = (
+                f"{call.node} refused “{call.words()}” when it stopped being the leader. Other "
+                "nodes had already received it, and it took effect."
+            )
+            return Cause(causes.REFUSED_BUT_APPLIED, call.node, call.end, (words,))
     return None

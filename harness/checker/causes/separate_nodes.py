@@ -41,16 +41,17 @@ def separate_nodes(record: RunRecord, anomaly: Anomaly, signs: SetUpSigns) -> Ca
     if not _pass_alone(record, checks, early, groups):
         return None
     is_broken_early = Verdict.INVALID in _verdicts(record, checks, early)
-    if not (signs.groups or (is_broken_early and len(early) >= LEAST_CALLS)):
+    were_silent = bool(signs.groups)
+    if not (were_silent or (is_broken_early and len(early) >= LEAST_CALLS)):
         return None
     explains_all = _pass_alone(record, checks, record.history.operations, groups)
-    if signs.groups and explains_all:
+    if were_silent and explains_all:
         words = (
             f"The nodes never formed one cluster: {signs.silence}, and the answers of each part "
             f"are correct on their own. {_ADVICE}"
         )
         return Cause(SEPARATE_NODES, evidence=(words,))
-    if signs.groups and is_broken_early:
+    if were_silent and is_broken_early:
         words = (
             f"The nodes never formed one cluster: {signs.silence}. {_ADVICE} This may not explain "
             "every violation of the run."
@@ -66,10 +67,13 @@ def separate_nodes(record: RunRecord, anomaly: Anomaly, signs: SetUpSigns) -> Ca
 
 
 def _early_calls(record: RunRecord) -> list[Operation]:
-    """The history as it was at a moment before the first fault."""
+    """The history up to the first fault, with at most :data:`EARLY_CALLS` calls.
+
+    A call that was still in progress at that moment has an unknown outcome.
+    """
     calls = record.history.operations[: EARLY_CALLS + 1]
-    starts = [call.start for call in calls[EARLY_CALLS:]]
-    until_ns = min([FOREVER, *starts, *(fault.asked_ns for fault in record.faults)])
+    start_of_next_call = [call.start for call in calls[EARLY_CALLS:]]
+    until_ns = min([FOREVER, *start_of_next_call, *(fault.asked_ns for fault in record.faults)])
     return [
         call
         if call.end is not None and call.end < until_ns
@@ -85,6 +89,7 @@ def _pass_alone(
     calls: Sequence[Operation],
     groups: Collection[Collection[str]],
 ) -> bool:
+    """Whether the calls of each group pass all these checks without those of other groups."""
     nodes = {node for group in groups for node in group}
     if any(call.outcome is Outcome.OK and call.node not in nodes for call in calls):
         return False  # It is unknown which node has answered.

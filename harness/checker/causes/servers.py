@@ -29,6 +29,7 @@ from harness.core.walks import short_name
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a line in a server's log."""
 MOST_LOSSES = 2
+_MOST_QUOTED_NODES = 3
 
 _FOLDERS = re.compile(r"(?<!\S)/(?:[^\s/]+/){3,}")
 """The folders of a long path, which would leave no room for the error."""
@@ -40,13 +41,14 @@ def lost_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
         return None
     node = _node(anomaly)
     at_ns = anomaly.at_ns or 0
-    before = (it for it in record.faults if (it.began_ns or 0) <= at_ns)
-    emptied = (it for it in before if node in it.nodes_with(Effect.DISK_EMPTIED))
-    if not (lost := [it for it in emptied if node not in it.nodes_with(Effect.VOTE_LOST)]):
+    before = (fault for fault in record.faults if (fault.began_ns or 0) <= at_ns)
+    emptied = (fault for fault in before if node in fault.nodes_with(Effect.DISK_EMPTIED))
+    as_same_member = [fault for fault in emptied if node not in fault.nodes_with(Effect.VOTE_LOST)]
+    if not as_same_member:
         return None
     words = (
-        f"{node} lost its disk ({short_name(lost[-1])}) and rejoined as the same member, not as "
-        "a new one. The votes and entries that it had confirmed before are gone."
+        f"{node} lost its disk ({short_name(as_same_member[-1])}) and rejoined as the same member, "
+        "not as a new one. The votes and entries that it had confirmed before are gone."
     )
     return Cause(causes.LOST_DISK, node, at_ns, (words,))
 
@@ -108,29 +110,32 @@ def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the system does not serve, after a fatal error in a log or after a crash."""
     if anomaly.kind not in STALLS:
         return None
-    found = {}
+    quotes = {}
     for node, log in record.logs.items():
         lines = log.splitlines()
         if (place := fatal_line(lines)) is not None:
-            found[node] = f"{node} logged “{quoted_at(lines, place)}”."
-    words = " ".join([*found.values()][:3])
-    if not found and anomaly.kind == findings.NO_PROGRESS_AFTER_THE_HEAL:
+            quotes[node] = f"{node} logged “{quoted_at(lines, place)}”."
+    words = " ".join([*quotes.values()][:_MOST_QUOTED_NODES])
+    if not quotes and anomaly.kind == findings.NO_PROGRESS_AFTER_THE_HEAL:
         words = last_crash(record)
-    return Cause(node=next(iter(found), None), evidence=(words,)) if words else None
+    return Cause(node=next(iter(quotes), None), evidence=(words,)) if words else None
 
 
 def counter_in_memory(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: ids or tokens repeat or go back, and each time all servers were down in between."""
     kinds = (findings.ID_GIVEN_TWICE, findings.TOKEN_GIVEN_TWICE, findings.TOKEN_WENT_BACK)
-    if anomaly.kind not in kinds or any(it.spans(*DAMAGE) for it in record.faults):
+    if anomaly.kind not in kinds or any(fault.spans(*DAMAGE) for fault in record.faults):
         return None
     crashes = crashes_of_all(record)
 
     def between(one: Anomaly) -> FaultRecord | None:
-        ends = [it.end or 0 for it in named_by(record, one)] or [0]
+        """The first crash of all servers between the answers that a violation names."""
+        ends = [call.end or 0 for call in named_by(record, one)] or [0]
         return next((fault for at, fault in crashes if min(ends) < at < max(ends)), None)
 
-    alike = (it for result in record.results for it in result.anomalies if it.kind in kinds)
+    alike = (
+        other for result in record.results for other in result.anomalies if other.kind in kinds
+    )
     crash = between(anomaly)
     if crash is None or not all(map(between, alike)):
         return None

@@ -28,36 +28,43 @@ POLL_LAG_NS = SECOND
 
 
 class Aftermath:
-    """What followed a write, until another call repeated or replaced its value."""
+    """What followed a write, until another call repeated or replaced its value.
+
+    Attributes:
+        _had: the nodes that stored the write before a call repeated its value.
+        _later: the writes of any key that began in this period.
+        _reads: the successful reads of the write's key in this period.
+    """
 
     def __init__(self, record: RunRecord, write: WriteCopies, copies: Copies) -> None:
         self._record = record
         self._write = write
         self._copies = copies
-        own = write.operation
-        calls = [
+        operation = write.operation
+        later_calls = [
             call
             for call in record.history.operations
-            if call.call.key == own.call.key and call.start > own.start
+            if call.call.key == operation.call.key and call.start > operation.start
             if call.outcome is not Outcome.FAIL
         ]
-        stores = [call for call in calls if call.call.f in STORING]
-        repeated_ns = _first_start([call for call in stores if written(call) == written(own)])
-        until_ns = _first_start(stores) if own.call.f in ("write", "cas") else repeated_ns
+        stores = [call for call in later_calls if call.call.f in STORING]
+        repeated_ns = _first_start([call for call in stores if written(call) == written(operation)])
+        is_overwritable = operation.call.f in ("write", "cas")
+        until_ns = _first_start(stores) if is_overwritable else repeated_ns
         self._had = write.written | {
             copy.node for copy in write.copies if copy.written_ns < repeated_ns
         }
-        is_unanswered = own.outcome is not Outcome.OK and write.copies
+        is_unanswered = operation.outcome is not Outcome.OK and write.copies
         since_ns = write.copies[0].written_ns if is_unanswered else write.acknowledged_ns
         self._later = [
-            one
-            for one in copies.writes.values()
-            if since_ns < one.operation.start <= until_ns
-            if one.acknowledged_ns < repeated_ns
+            other
+            for other in copies.writes.values()
+            if since_ns < other.operation.start <= until_ns
+            if other.acknowledged_ns < repeated_ns
         ]
         self._reads = [
             call
-            for call in calls
+            for call in later_calls
             if call.call.function.reads and call.outcome is Outcome.OK and end_of(call) < until_ns
         ]
 
@@ -88,12 +95,15 @@ class Aftermath:
         return Cause(causes.LOGS_DIVERGE, None, self._later[0].acknowledged_ns, (words,))
 
     def _first_to_store(self) -> Cause | None:
-        """The next writes began at a node without this one, and a node with it accepted them."""
-        at_others = (one for one in self._later if one.written - self._had)
-        for one in islice(at_others, NEXT_WRITES):
-            first = one.copies[0]
-            call = one.operation
-            if self._lacks(first.node) and one.written & self._had:
+        """Rule: a node without the write was the first to store one of the next writes.
+
+        A node with the write must have stored this later write too.
+        """
+        at_others = (later for later in self._later if later.written - self._had)
+        for later in islice(at_others, NEXT_WRITES):
+            first = later.copies[0]
+            call = later.operation
+            if self._lacks(first.node) and later.written & self._had:
                 words = (
                     f"{first.node} never stored the write, but seems to have become the leader. "
                     f"It was the first to store the later “{call.words()}” on {call.call.key}, "
@@ -103,15 +113,18 @@ class Aftermath:
         return None
 
     def _named_leader(self, read_ns: int) -> Cause | None:
-        """An old leader that still claims its role does not count."""
+        """Rule: a node without the write became the leader between its answer and a read.
+
+        An old leader that still claims its role does not count.
+        """
         since_ns = self._write.acknowledged_ns
-        old = {span.node for span in leaders_at(self._record, since_ns)}
+        old_leaders = {span.node for span in leaders_at(self._record, since_ns)}
         for span in sorted(self._record.roles, key=lambda span: span.start):
             if not since_ns < span.start < read_ns + POLL_LAG_NS:
                 continue
             if span.role != "leader":
-                old.discard(span.node)
-            elif span.node not in old and self._lacks(span.node):
+                old_leaders.discard(span.node)
+            elif span.node not in old_leaders and self._lacks(span.node):
                 words = f"{span.node} became the leader, but was never seen to have the write."
                 return Cause(causes.LEADER_WITHOUT_WRITE, span.node, span.start, (words,))
         return None
@@ -123,9 +136,9 @@ class Aftermath:
     def _answers(self, node: str) -> set[bool]:
         """Whether the reads at a node returned the write, once the node had a later one."""
         times = (
-            max(one.acknowledged_ns, copy.written_ns)
-            for one in self._later
-            for copy in one.copies
+            max(later.acknowledged_ns, copy.written_ns)
+            for later in self._later
+            for copy in later.copies
             if copy.node == node
         )
         since_ns = min(times, default=inf)

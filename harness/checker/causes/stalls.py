@@ -31,7 +31,8 @@ def last_crash(record: RunRecord) -> str:
         return ""
     ends = [_end_words(fault) for fault in crashes]
     words = f"No write succeeded after {ends[0]}."
-    words += f" In the last such fault, {ends[-1]}." if ends[1:] else ""
+    if len(ends) > 1:
+        words += f" In the last such fault, {ends[-1]}."
     return " ".join((words, *_changed_files(record, crashes)))
 
 
@@ -42,22 +43,30 @@ def _end_words(fault: FaultRecord) -> str:
 
 
 def _changed_files(record: RunRecord, crashes: list[FaultRecord]) -> Iterator[str]:
-    """What a power loss undid, at best on a node that complains about one of these files."""
+    """Yields sentences about what one power loss undid.
+
+    It prefers the first loss whose node complains about one of the files, and quotes this line.
+    """
     spans = [span for fault in crashes for span in fault.spans(Effect.POWER_LOST)]
     losses = [(node, span) for span in spans if span.detail for node in span.nodes]
     if not losses:
         return
-    logged = ((*loss, _complaint(record.logs.get(loss[0], ""), loss[1].detail)) for loss in losses)
-    node, span, line = max(logged, key=lambda loss: bool(loss[2]))
+    for node, span in losses:
+        line = _complaint(record.logs.get(node, ""), span.detail)
+        if line:
+            break
+    else:
+        node, span = losses[0]
     yield f"On {node}, the power loss undid {undone_words(span)}."
     if line:
         yield f"{node} logged “{quoted(line)}”."
 
 
 def _complaint(log: str, detail: str) -> str:
-    """The last warning or error that has one of the paths in a text."""
+    """The last warning or error in a log that names one of the files in ``detail``."""
     paths = re.findall(r"[\w-]+(?:[./_][\w-]+)+", detail)
-    names = {name for path in paths if re.search("[A-Za-z]", name := path.rpartition("/")[2])}
+    last_parts = (path.rpartition("/")[2] for path in paths)
+    names = {name for name in last_parts if re.search("[A-Za-z]", name)}
     lines = reversed(ESCAPE.sub("", log).splitlines())
     named = (line for line in lines if any(name in line for name in names))
     return next((line for line in named if level_of(line) >= Level.WARNING), "")

@@ -25,7 +25,9 @@ def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     asked = record.plan.spec.isolation if record.plan else ""
     url = record.plan.spec.sql if record.plan else ""
     documented = sql_databases().dialect(url).promise(asked) if url else asked
-    for result in (it for it in record.results if anomaly in it.anomalies):
+    for result in record.results:
+        if anomaly not in result.anomalies:
+            continue
         if result.strength and result.strength.levels.get(documented) is Verdict.VALID:
             words = (
                 f"The database was asked for {level_words(asked)}, which allows this. The promise "
@@ -40,8 +42,8 @@ def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Ano
 
     The anomaly becomes a loss, a duplicate or a stale read. For other kinds, nothing changes.
     """
-    kinds = [it.kind for it in anomaly.cycle]
-    misses = [it for it in anomaly.cycle if it.kind.endswith("rw")]
+    kinds = [edge.kind for edge in anomaly.cycle]
+    misses = [edge for edge in anomaly.cycle if edge.kind.endswith("rw")]
     is_stale = len(misses) == 1 and ("realtime" in kinds or "process" in kinds)
     is_lost = bool(anomaly.transactions) and kind_of(anomaly.kind).severity is Severity.LOST
     is_twice = bool(anomaly.transactions) and anomaly.kind == findings.DUPLICATE_ELEMENTS
@@ -49,22 +51,28 @@ def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Ano
     if record.plan is None or not (is_stale or is_lost or is_twice):
         return record, anomaly
     indexes = count()
-    steps = {it.index: [*_steps(it, indexes)] for it in record.history.operations}
+    steps = {call.index: [*_steps(call, indexes)] for call in record.history.operations}
     history = History(tuple(step for own in steps.values() for step in own))
     single = replace(anomaly, operations=(), culprit=None, transactions=(), cycle=())
     named = [step for index in anomaly.operations for step in steps.get(index, ())]
     if is_twice:
-        shown = {step for it in anomaly.transactions for step in it.steps}
-        appends = (it.index for it in named if (it.call.f, it.call.key, it.call.value) in shown)
+        shown = {step for transaction in anomaly.transactions for step in transaction.steps}
+        appends = (
+            step.index for step in named if (step.call.f, step.call.key, step.call.value) in shown
+        )
         single = replace(single, kind=findings.DUPLICATE_ELEMENT, operations=tuple(appends))
     if is_stale:
-        read = next(it for it in steps[misses[0].before] if it.call.f == "read")
-        before = tuple(it.index for it in named if it.end is not None and it.end < read.start)
+        reader = misses[0].before
+        read = next(step for step in steps[reader] if step.call.f == "read")
+        before = tuple(
+            step.index for step in named if step.end is not None and step.end < read.start
+        )
         single = replace(single, kind=findings.STALE_READ, operations=before, culprit=read.index)
     return replace(record, history=history, model=None), single
 
 
 def _steps(transaction: Operation, indexes: Iterator[int]) -> Iterator[Operation]:
+    """Yields each step of a transaction as an operation with the transaction's times."""
     is_answered = transaction.outcome is Outcome.OK
     for name, key, value in steps_of(transaction):
         call = Call("append" if name == APPEND else "write", key, value)

@@ -16,11 +16,12 @@ def compacted_too_much(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if anomaly.kind != MISSED.id:
         return None
     operations = record.history.operations
-    alike = [it for result in record.results for it in result.anomalies if it.kind == MISSED.id]
-    refused = of_form(operations, lambda it: isinstance(it.result, Record))
-    edges = {compacted_of(it.result) for it in refused}
-    calls = having(operations, "index", {it.culprit for it in (anomaly, *alike)})
-    if not all(it.call.value in edges for it in calls):
+    anomalies = (other for result in record.results for other in result.anomalies)
+    alike = [other for other in anomalies if other.kind == MISSED.id]
+    refused = of_form(operations, lambda watch: isinstance(watch.result, Record))
+    compacted_revisions = {compacted_of(watch.result) for watch in refused}
+    calls = having(operations, "index", {other.culprit for other in (anomaly, *alike)})
+    if not all(watch.call.value in compacted_revisions for watch in calls):
         return None
     (call,) = having(calls, "index", {anomaly.culprit})
     evidence = (
