@@ -53,15 +53,15 @@ _BRIEF = (Gap.EMPTIED, Gap.CUT)
 def judge_assertions(
     seen: AssertionsSeen, faults: Collection[FaultRecord] = ()
 ) -> CheckResult | None:
-    """None if the servers have no assertions."""
+    """Reports each assertion that failed on a healthy disk. None if the servers have none."""
     if seen.is_empty:
         return None
     figures = _figures(seen)
     anomalies = []
     excused = []
     for message, reports in seen.failures.items():
-        if counting := [report for report in reports if not _had_bad_disk(report, faults)]:
-            anomalies.append(_anomaly(message, counting))
+        if on_healthy_disks := [report for report in reports if not _had_bad_disk(report, faults)]:
+            anomalies.append(_anomaly(message, on_healthy_disks))
         else:
             excused.append(f"“{message}”")
     if excused:
@@ -89,7 +89,10 @@ def _figures(seen: AssertionsSeen) -> dict[str, Value]:
 
 
 def _gap_figures(seen: AssertionsSeen) -> dict[str, str]:
-    """The figures that say why reports may be missing."""
+    """The figures that say why reports may be missing.
+
+    A lasting gap leaves the check unjudged. Brief gaps only add a remark.
+    """
     lasting = [f"{node} logged “{line}”" for node, line in seen.complaints.items()]
     brief = []
     for gap, clause in _CLAUSES.items():
@@ -134,7 +137,7 @@ def _anomaly(message: str, reports: Sequence[FailedReport]) -> Anomaly:
         sentence += f" at {first.place}"
     if first.details:
         sentence += f", with {first.details}"
-    if nodes[1:]:
+    if len(nodes) > 1:
         sentence += f" (also on {', '.join(nodes[1:])})"
     at_ns = max(0, first.at_ns)
     return Anomaly(FAILED_ASSERTION, f"{sentence}.", at_ns=at_ns, nodes=nodes, detail=message)

@@ -47,7 +47,9 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
     exits = exits_of(evidence)
     copies = None if plan.searches_crashes else evidence.copies  # A search has its own doubt.
     # After a shortage has ended a server, a lack of service is not the system's fault.
-    has_recovery = last_of(events, Recovery) and not any(one.setting.shortage for one in exits)
+    has_recovery = last_of(events, Recovery) and not any(
+        server_exit.setting.shortage for server_exit in exits
+    )
     has_data = {
         CrashCheck.name: exits,
         LivenessCheck.name: has_recovery,
@@ -58,7 +60,9 @@ def service_results(evidence: Evidence) -> list[CheckResult]:
     }
     results = [check.check(evidence, Limits()) for check in CHECKS if has_data[check.name]]
     # Most servers run without a detector, so a pass of this check would promise too much.
-    results = [one for one in results if one.checker != DetectorCheck.name or one.word != IDLE]
+    results = [
+        result for result in results if result.checker != DetectorCheck.name or result.word != IDLE
+    ]
     measured = {event.result.checker: event.result for event in events_of(events, Measured)}
     return _in_order([*results, *_of_observations(evidence, plan), *measured.values()])
 
@@ -74,12 +78,21 @@ def _of_observations(evidence: Evidence, plan: Plan) -> list[CheckResult]:
 
 
 def _in_order(results: Sequence[CheckResult]) -> list[CheckResult]:
-    """Of equally severe violations, the first one gets the headline."""
-    found = [one for result in results for one in result.anomalies if result.checker != REPAIRS]
-    dead = [one for one in found if one.kind == findings.DOES_NOT_START_AGAIN]
-    # A repair explains a crash with its message, but tells less than a dead server.
-    order = [REPAIRS, CRASHES, LIVENESS]
-    if dead:  # If another node has crashed before, the dead one may only have suffered from that.
-        order = [LIVENESS, CRASHES] if dead[0].nodes == found[0].nodes else [CRASHES, LIVENESS]
+    """Sorts results, because the first of equally severe violations gets the headline.
+
+    Failed assertions come first. Checks that the order does not name come last.
+    """
+    unrepaired = [
+        anomaly for result in results if result.checker != REPAIRS for anomaly in result.anomalies
+    ]
+    dead = [anomaly for anomaly in unrepaired if anomaly.kind == findings.DOES_NOT_START_AGAIN]
+    if not dead:
+        # A repair explains a crash with its message, but tells less than a dead server.
+        order = [REPAIRS, CRASHES, LIVENESS]
+    elif dead[0].nodes == unrepaired[0].nodes:
+        order = [LIVENESS, CRASHES]
+    else:
+        # Another node has failed before, and the dead one may only have suffered from that.
+        order = [CRASHES, LIVENESS]
     places = {name: place for place, name in enumerate([ASSERTIONS, *order])}
     return sorted(results, key=lambda result: places.get(result.checker, len(places)))

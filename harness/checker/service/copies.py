@@ -72,13 +72,14 @@ def few_copies(copies: Copies, plan: Plan) -> Doubt:
         can_search = mode_of(replace(plan.spec, nemeses=(COPY_SEARCH,))).restores_disks
         fault = COPY_SEARCH if can_search else "power:all"
         next_step += f" Otherwise run again with --nemesis {fault}, which tests such a write."
-    is_question = plan.searches_crashes and 2 * len(copies.short) > len(copies.writes)
+    are_most_short = 2 * len(copies.short) > len(copies.writes)
+    is_question = plan.searches_crashes and are_most_short
     return Doubt(
         Sign.FEW_COPIES,
         f"The {sentence}",
         next_step,
-        call.call.key,
-        call.index,
+        key=call.call.key,
+        operation=call.index,
         is_question=is_question,
         answers=((BY_DESIGN, setting("copies", OFF)),) if is_question else (),
     )

@@ -29,20 +29,27 @@ class CrashCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check."""
-        exits = [one for one in exits_of(evidence) if not one.setting.shortage]
+        exits = [
+            server_exit for server_exit in exits_of(evidence) if not server_exit.setting.shortage
+        ]
         by_kind = defaultdict[str, list[ServerExit]](list)
         listed = []
-        for one in exits:
-            by_kind[kind := kind_of_exit(one)].append(one)
-            listed.append({"node": one.ended.node, "at_ns": one.ended.at_ns, "kind": kind})
+        for server_exit in exits:
+            kind = kind_of_exit(server_exit)
+            by_kind[kind].append(server_exit)
+            listed.append(
+                {"node": server_exit.ended.node, "at_ns": server_exit.ended.at_ns, "kind": kind}
+            )
         crashes = by_kind[CRASH]
         figures: dict[str, Value] = {"violations": len(crashes), "exits": freeze(listed)}
-        if followed := [one for one in exits if one.follows]:
+        if followed := [server_exit for server_exit in exits if server_exit.follows]:
             figures[REMARK] = (
                 f"{_first(followed)}, after {followed[0].follows} had disturbed another service. "
                 "It was started again, as a supervisor would do."
             )
-        elif waiting := [one for one in by_kind[EXPECTED] if one.setting.misses_peer]:
+        elif waiting := [
+            server_exit for server_exit in by_kind[EXPECTED] if server_exit.setting.misses_peer
+        ]:
             figures[REMARK] = f"{_first(waiting)}, while another server was away. It returned."
         doubts = _doubts(by_kind[UNEXPLAINED], crashes, last_of(evidence.events, Recovery))
         if crashes:
@@ -57,7 +64,11 @@ class CrashCheck:
 
 
 def exits_of(evidence: Evidence) -> list[ServerExit]:
-    """The exits of a run, with what only its end shows: the effects of faults, and returns."""
+    """The exits of a run, with two facts that are known only at its end.
+
+    These are whether the faults that hit the server only refused its writes, and whether a server
+    that missed a peer has returned.
+    """
     faults = {fault.id: fault for fault in evidence.faults}
 
     def only_refuses_writes(name: str, node: str) -> bool:
@@ -69,6 +80,7 @@ def exits_of(evidence: Evidence) -> list[ServerExit]:
     recovery = last_of(evidence.events, Recovery)
 
     def has_returned(ended: Ended) -> bool:
+        """Whether the cluster became ready after an exit, or the node served a later call."""
         if recovery and not recovery.error and ended.at_ns < recovery.until_ns:
             return True
         calls = reversed(evidence.history.operations)
@@ -90,21 +102,28 @@ def exits_of(evidence: Evidence) -> list[ServerExit]:
 def _doubts(
     unexplained: list[ServerExit], crashes: list[ServerExit], recovery: Recovery | None
 ) -> tuple[Doubt, ...]:
-    """A doubt for each message. A server that has crashed or stays down is a violation instead."""
-    failed = [one.ended for one in crashes]
-    failed += filter(None, (recovery.gone, recovery.failed_start)) if recovery else ()
-    reported = {one.node for one in failed}
-    messages = {Exited.of(one).line for one in failed}
+    """A doubt for each message of the unexplained exits.
+
+    A server that has crashed or stays down is a violation instead. So its node and its message
+    raise no doubt.
+    """
+    failed = [crash.ended for crash in crashes]
+    if recovery:
+        failed += [ended for ended in (recovery.gone, recovery.failed_start) if ended]
+    reported_nodes = {ended.node for ended in failed}
+    reported_messages = {Exited.of(ended).line for ended in failed}
     doubts: dict[str, Doubt] = {}
-    for one in (one for one in unexplained if one.ended.node not in reported):
+    for server_exit in unexplained:
+        if server_exit.ended.node in reported_nodes:
+            continue
         doubt = Doubt(
             Sign.EXIT,
-            f"{exit_words(one)}, and no fault is known to explain it.",
+            f"{exit_words(server_exit)}, and no fault is known to explain it.",
             "Read its log. If it exits on purpose, accept this.",
-            nodes=(one.ended.node,),
-            detail=Exited.of(one.ended).line,
+            nodes=(server_exit.ended.node,),
+            detail=Exited.of(server_exit.ended).line,
         )
-        if doubt.detail not in messages:
+        if doubt.detail not in reported_messages:
             doubts.setdefault(doubt.detail, doubt)
     return tuple(doubts.values())[:SHOWN]
 
@@ -115,6 +134,7 @@ def _first(exits: list[ServerExit]) -> str:
 
 
 def _anomaly(crash: ServerExit) -> Anomaly:
+    """The violation for a crash. It quotes the log from just before the most telling line."""
     sentence = f"{exit_words(crash)}."
     node = crash.ended.node
     exited = Exited.of(crash.ended)

@@ -17,18 +17,19 @@ DATA_FOLDERS = "data-folders"
 
 
 def judge_folders(used: FoldersUsed, spec: RunSpec) -> CheckResult | None:
-    """None if nothing suggests that data is out of reach.
+    """Reports data that the faults of the disks could not reach. None if nothing suggests this.
 
-    A doubt needs two of three signs: the service is known to hold data, it writes elsewhere, and no
-    tested disk is busy.
+    The run is unjudged if a service at which faults were aimed shows two of three signs: it is
+    known to hold data, it writes elsewhere, and no tested disk is busy. Otherwise a write outside
+    the data folders adds a remark.
     """
     holders = data_services(spec.services or [use.service for use in used.uses])
     is_idle = not any(use.is_busy for use in used.uses)
     missed = [use for use in used.uses if not _is_reached(use)]
     for use in missed:
-        is_asked = not {EACH, use.service.name, *use.service.nodes}.isdisjoint(used.aims)
+        is_aimed_at = not {EACH, use.service.name, *use.service.nodes}.isdisjoint(used.aims)
         signs = (use.service in holders, bool(use.outside), is_idle)
-        if is_asked and sum(signs) >= 2:
+        if is_aimed_at and sum(signs) >= 2:
             return _result(UNJUDGED, f"no fault of a disk reached the data: {_words(use, spec)}")
     for use in (*missed, *used.uses):
         if use.outside:

@@ -12,7 +12,10 @@ DELAYS = "delays"
 
 
 def judge_delays(delays: Sequence[LastingDelay]) -> CheckResult | None:
-    """None if the run has had no such delay."""
+    """Lists the delays that lasted for the whole load. None if the run has had none.
+
+    If one had no effect, the run is unjudged.
+    """
     if not delays:
         return None
     reason = "; ".join(f"{delay.words} ({delay.took_effect.words})" for delay in delays)

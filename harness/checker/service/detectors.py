@@ -41,14 +41,16 @@ class DetectorCheck:
 
 
 def _reports(evidence: Evidence) -> Iterator[Anomaly]:
-    halted = {one.ended.node for one in exits_of(evidence) if Exited.of(one.ended).was_halted}
-    reported = defaultdict[str, Counter[str]](Counter)
+    """Yields a violation for each distinct report in the logs, with all nodes that logged it."""
+    ends = (server_exit.ended for server_exit in exits_of(evidence))
+    halted = {ended.node for ended in ends if Exited.of(ended).was_halted}
+    counts_by_report = defaultdict[str, Counter[str]](Counter)
     for node in sorted(evidence.logs.keys() - halted):
-        for words, count in reports(evidence.logs[node]).items():
-            reported[words][node] = count
-    for words, counts in reported.items():
-        sentence = f"{listed([*counts])} logged {words}{_times(counts.total())}."
-        yield Anomaly(findings.DETECTED_BUG, sentence, nodes=(*counts,), detail=words)
+        for report, count in reports(evidence.logs[node]).items():
+            counts_by_report[report][node] = count
+    for report, counts in counts_by_report.items():
+        sentence = f"{listed([*counts])} logged {report}{_times(counts.total())}."
+        yield Anomaly(findings.DETECTED_BUG, sentence, nodes=(*counts,), detail=report)
 
 
 def _panics(evidence: Evidence) -> Iterator[Doubt]:

@@ -68,11 +68,15 @@ def with_failovers(
 
 
 def _silences(evidence: Evidence, plan: Plan, excuses: Excuses, exit_ns: int) -> Iterator[Silence]:
-    """A walk makes its own demands."""
+    """Yields the faults during which a spared majority took no write within the limit.
+
+    A fault counts only if it was the only one for the whole limit, and if no server had exited. The
+    parts of a walk are left out, because a walk makes its own demands.
+    """
     limit_ns = round(plan.promises.failover_limit_s(plan.spec.recovery_timeout_s) * SECOND)
     for fault in evidence.faults:
-        nodes = owing_majority(fault, plan.nodes, plan.promises)
-        if not (nodes and limit_ns and fault.took_effect.holds) or PART_OF in fault.resolved:
+        majority = owing_majority(fault, plan.nodes, plan.promises)
+        if not (majority and limit_ns and fault.took_effect.holds) or PART_OF in fault.resolved:
             continue
         since_ns = fault.began_ns or 0
         until_ns = since_ns + limit_ns
@@ -81,23 +85,31 @@ def _silences(evidence: Evidence, plan: Plan, excuses: Excuses, exit_ns: int) ->
         healing_ns = fault.healing_ns or FOREVER
         if any(since_ns <= at_ns <= healing_ns for at_ns in excuses.clients.taken_over_ns):
             continue  # The majority has served clients in a new process.
-        entries = {*nodes} & {*plan.called_nodes} or {*plan.called_nodes}
+        called_nodes = {*majority} & {*plan.called_nodes} or {*plan.called_nodes}
         calls = called_within(evidence.history.operations, [(since_ns, until_ns)])
-        writes = [one for one in calls if one.call.function.changes and called_node(one) in entries]
-        answers_ns = (one.end or 0 for one in writes if is_acknowledged(one, entries, since_ns))
+        writes = [
+            call
+            for call in calls
+            if call.call.function.changes and called_node(call) in called_nodes
+        ]
+        answers_ns = (
+            call.end or 0 for call in writes if is_acknowledged(call, called_nodes, since_ns)
+        )
         # An early call may wait for the old leader, although a new one would answer.
-        late = [one for one in writes if one.start >= until_ns - limit_ns // 4]
-        if min(answers_ns, default=FOREVER) > until_ns and {*map(called_node, late)} == entries:
-            yield Silence(fault, nodes, since_ns, until_ns)
+        last_quarter_ns = until_ns - limit_ns // 4
+        late_writes = [call for call in writes if call.start >= last_quarter_ns]
+        is_unanswered = min(answers_ns, default=FOREVER) > until_ns
+        if is_unanswered and {*map(called_node, late_writes)} == called_nodes:
+            yield Silence(fault, majority, since_ns, until_ns)
 
 
 def _alone_until(fault: FaultRecord, faults: Sequence[FaultRecord]) -> int:
-    """Until when no other fault was in force. One that was not undone stays in force."""
-    others = (
-        other.asked_ns
-        for other in faults
-        if other is not fault
-        and not (other.healed.holds and (other.ended_ns or FOREVER) <= (fault.began_ns or 0))
-        and (other.began_ns is not None or other.ended_ns is not None)
-    )
-    return min([fault.healing_ns or 0, *others])
+    """Until when a fault was the only one in force. One that was not undone stays in force."""
+    until_ns = fault.healing_ns or 0
+    began_ns = fault.began_ns or 0
+    for other in faults:
+        was_undone_before = other.healed.holds and (other.ended_ns or FOREVER) <= began_ns
+        has_acted = other.began_ns is not None or other.ended_ns is not None
+        if other is not fault and has_acted and not was_undone_before:
+            until_ns = min(until_ns, other.asked_ns)
+    return until_ns

@@ -66,63 +66,72 @@ class LivenessCheck:
 
 
 def _ready(evidence: Evidence, recovery: Recovery) -> CheckResult:
+    """The result for a cluster that became ready, with a remark if it needed extra patience."""
     assert evidence.plan
     took_ns = recovery.until_ns - recovery.since_ns
     took_ms = round(took_ns / MILLISECOND)
     figures: dict[str, Value] = {"recovery_ms": took_ms}
     healed_ns = max((fault.healing_ns or 0 for fault in evidence.faults), default=0)
-    late_ns = recovery.until_ns - healed_ns
+    since_last_fault_ns = recovery.until_ns - healed_ns
     is_late = (
-        evidence.plan.patience > 1 and late_ns > evidence.plan.spec.recovery_timeout_s * SECOND
+        evidence.plan.patience > 1
+        and since_last_fault_ns > evidence.plan.spec.recovery_timeout_s * SECOND
     )
     if is_late and took_ns > SECOND:
         figures[REMARK] = (
-            f"The cluster was ready only {show_ms(late_ns)} after the last fault. To require a "
-            "faster recovery, pass --recovery-timeout."
+            f"The cluster was ready only {show_ms(since_last_fault_ns)} after the last fault. To "
+            "require a faster recovery, pass --recovery-timeout."
         )
     reason = f"the cluster was ready {took_ms} ms after the load ended"
     return CheckResult(LIVENESS, Verdict.VALID, reason, figures=figures)
 
 
 def _not_ready(evidence: Evidence, recovery: Recovery, excuses: Excuses) -> CheckResult:
-    left = [fault for fault in evidence.faults if not fault.healed.holds]
+    """The result for a cluster that did not recover. It is a violation unless it has an excuse."""
+    not_undone = [fault for fault in evidence.faults if not fault.healed.holds]
     within = f"no recovery within {recovery.limit_s:.0f} s"
     if failed := recovery.failed_start:
         exited = Exited.of(failed)
         anomaly = failed_start(evidence.faults, failed.node, exited, recovery.dead_ns, failed.at_ns)
         reason = f"{within}: {anomaly.sentence}; {anomaly.steps[-1]}"
     else:
-        anomaly = _no_progress(evidence, recovery, left)
-        reason = f"{within} after all faults were undone: {recovery.error}"
-        reason = f"{within} from {_unfinished(left)}" if left else reason
+        anomaly = _no_progress(evidence, recovery, not_undone)
+        if not_undone:
+            reason = f"{within} from {_unfinished(not_undone)}"
+        else:
+            reason = f"{within} after all faults were undone: {recovery.error}"
     if recovery.waited_s:
         words = (
             f"Before this, the walk had waited {recovery.waited_s:.0f} s for the healed cluster."
         )
         anomaly = replace(anomaly, sentence=f"{anomaly.sentence.removesuffix('.')}. {words}")
     anomalies = (replace(anomaly, unserved=recovery.unserved),)
-    figures = {"not_undone": tuple(fault.id for fault in left)}
+    figures = {"not_undone": tuple(fault.id for fault in not_undone)}
     result = CheckResult(LIVENESS, Verdict.INVALID, reason, anomalies, figures)
     if recovery.obstacle:
         return unjudged(result, f"not serving, but {recovery.obstacle}: {recovery.error}")
-    if failed or not (excuse := excuses.for_silence(recovery.since_ns, recovery.until_ns)):
+    if failed:
         return result
-    # No client can explain a server that has exited.
-    return (
-        result
-        if recovery.gone and excuse != OVERLOADED
-        else unjudged(result, f"{reason}, but {excuse}")
-    )
+    excuse = excuses.for_silence(recovery.since_ns, recovery.until_ns)
+    if not excuse:
+        return result
+    if recovery.gone and excuse != OVERLOADED:  # No client can explain a server that has exited.
+        return result
+    return unjudged(result, f"{reason}, but {excuse}")
 
 
 def _no_progress(evidence: Evidence, recovery: Recovery, left: list[FaultRecord]) -> Anomaly:
-    """The violation of a cluster that does not serve, although each server can start."""
+    """The violation of a cluster that does not serve, although each server can start.
+
+    ``left`` has the faults that were not undone.
+    """
     error = recovery.error
     gone = recovery.gone
     sentence = f"All faults were undone, but the cluster does not serve as before: {error}"
     if left:
         sentence = f"The system did not let the harness undo {_unfinished(left)}"
-        sentence += "" if left[0].refused and not gone else f"; {error}"
+        if gone or not left[0].refused:
+            sentence += f"; {error}"
     anomaly = Anomaly(
         findings.NO_PROGRESS_AFTER_THE_HEAL,
         sentence,
@@ -130,11 +139,16 @@ def _no_progress(evidence: Evidence, recovery: Recovery, left: list[FaultRecord]
         steps=(f"{gone.node} had exited.", Exited.of(gone).last_words) if gone else (),
         nodes=recovery.nodes,
     )
-    earlier = [one.ended for one in exits_of(evidence) if one.ended.at_ns <= recovery.until_ns]
-    last = next((one for one in reversed(earlier) if gone and one.node == gone.node), None)
-    if last is None:
+    earlier_exits = [
+        one.ended for one in exits_of(evidence) if one.ended.at_ns <= recovery.until_ns
+    ]
+    last_exit = next(
+        (one for one in reversed(earlier_exits) if gone and one.node == gone.node), None
+    )
+    if last_exit is None:
         return anomaly
-    if not (exited := Exited.of(last)).has_crashed:
+    exited = Exited.of(last_exit)
+    if not exited.has_crashed:
         anomaly = replace(anomaly, sentence=f"{sentence.removesuffix('.')}. {IN_A_LOOP}")
     return exited.known_by(anomaly)
 
@@ -146,31 +160,31 @@ def _unfinished(faults: list[FaultRecord]) -> str:
 
 
 def _late_failover(evidence: Evidence, excuses: Excuses) -> Unmet | None:
-    """The first one of a walk, except where only clients in a new process were served."""
+    """The first late failover of a walk, unless clients in a new process took over meanwhile."""
     for tally in tallies_of(evidence.faults):
         for node, since_ns, until_ns in tally.late_failovers:
             if not any(since_ns <= at_ns <= until_ns for at_ns in excuses.clients.taken_over_ns):
                 took = show_ms(until_ns - since_ns)
                 words = f"Without {node}, the other nodes took their first write only after {took}"
-                return Unmet(since_ns, until_ns, words, "", question=Sign.NO_FAILOVER)
+                return Unmet(since_ns, until_ns, words, facts="", question=Sign.NO_FAILOVER)
     return None
 
 
 def _with_unmet_demand(
     healed: CheckResult, unmet: Unmet, evidence: Evidence, excuses: Excuses
 ) -> CheckResult:
-    """Adds the demand at which a walk has ended. ``healed`` is about the heal that followed."""
+    """Adds the demand at which a walk has ended. ``healed`` is about the heal that followed.
+
+    The demand is a violation, unless it has an excuse or is a question about the system's design.
+    In these cases a violation in ``healed`` stays. So does a server that does not start.
+    """
     assert evidence.plan
     has_recovered = not healed.anomalies
     if excuse := _excuse_of(unmet, evidence, excuses):
         return unjudged(healed, f"{unmet.words}, but {excuse}") if has_recovered else healed
     if any(anomaly.kind == findings.DOES_NOT_START_AGAIN for anomaly in healed.anomalies):
         return healed
-    sentences = [f"{unmet.words}.", unmet.facts]
-    if unmet.nodes:
-        heal = f"A heal {'repaired' if has_recovered else 'did not repair'} it."
-        sentences.append(unmet.remedy or heal)
-    sentence = " ".join(filter(None, sentences))
+    sentence = _unmet_sentence(unmet, has_recovered=has_recovered)
     sign = Sign(unmet.question) if unmet.question and not unmet.kind else None
     if sign and not is_violation(sign, evidence.plan):
         return _with_question(healed, sign, sentence, unmet, evidence.plan)
@@ -187,10 +201,19 @@ def _with_unmet_demand(
     return judged if judged.anomalies or has_recovered else healed
 
 
+def _unmet_sentence(unmet: Unmet, *, has_recovered: bool) -> str:
+    """Says what the system did not do. For nodes that took no write, it adds what helped."""
+    sentences = [f"{unmet.words}.", unmet.facts]
+    if unmet.nodes:
+        heal = f"A heal {'repaired' if has_recovered else 'did not repair'} it."
+        sentences.append(unmet.remedy or heal)
+    return " ".join(filter(None, sentences))
+
+
 def _with_question(
     healed: CheckResult, sign: Sign, sentence: str, unmet: Unmet, plan: Plan
 ) -> CheckResult:
-    """A cluster that does not even recover has a violation, which says more."""
+    """Adds a question about the design, unless the cluster has not even recovered."""
     if healed.anomalies:
         return healed
     if excuse := delay_doubt(plan, is_promised="max_outage_s" in plan.spec.given):
@@ -200,6 +223,7 @@ def _with_question(
 
 
 def _excuse_of(unmet: Unmet, evidence: Evidence, excuses: Excuses) -> str:
+    """Why the system may not be to blame for an unmet demand, as a clause. May be empty."""
     for fault in ordinary_faults(evidence.faults):
         overlaps = fault.asked_ns < unmet.until_ns and unmet.since_ns < (fault.ended_ns or FOREVER)
         if overlaps and PART_OF not in fault.resolved:
@@ -213,7 +237,7 @@ def _of_overload(evidence: Evidence, excuses: Excuses) -> dict[str, Value]:
     """The figures by which other checks know that the final reads did not get their time."""
     starvation = excuses.starvation
     reads = last_of(evidence.events, FinalReadsEnded)
-    overloaded_ns = sum(one.until_ns - one.since_ns for one in starvation.periods)
+    overloaded_ns = sum(period.until_ns - period.since_ns for period in starvation.periods)
     if reads is None:  # They were interrupted, if they had begun.
         finals = of_form(evidence.history.operations, lambda call: call.final)
         unfinished_ns = finals[0].start if finals else 0
@@ -230,11 +254,12 @@ def _with_clients(result: CheckResult, clients: ClientSigns) -> CheckResult:
     remarks = list[str]()
     if clients.taken_over_ns:
         figures[TAKEN_OVER] = clients.taken_over_ns[0]
+    needed_fresh_clients = clients.excuses or clients.taken_over_ns
     if result.anomalies and clients.obstacle:
         remarks = [f"No fresh client could confirm this: {clients.obstacle}."]
-    elif UNJUDGED not in figures and (clients.stacks or clients.excuses or clients.taken_over_ns):
+    elif UNJUDGED not in figures and (clients.stacks or needed_fresh_clients):
         lead = "The client or its driver got stuck"
-        if clients.excuses or clients.taken_over_ns:
+        if needed_fresh_clients:
             lead += ": the system served only fresh clients in a new process"
         if clients.taken_over_ns:
             lead += f", which took over {show_ms(clients.taken_over_ns[0])} into the run"

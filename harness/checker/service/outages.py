@@ -65,8 +65,8 @@ class OutageCheck:
             plan,
             evidence.faults,
             excuses,
-            min((one.ended.at_ns for one in exits_of(evidence)), default=FOREVER),
-            [(one.began_ns, one.tried_ns) for one in events_of(evidence.events, Repair)],
+            exit_ns=min((one.ended.at_ns for one in exits_of(evidence)), default=FOREVER),
+            repairs=[(one.began_ns, one.tried_ns) for one in events_of(evidence.events, Repair)],
         )
         result = outages.result(services(operations))
         result = outages.with_waits(result, operations, (recovery.since_ns, recovery.until_ns))
@@ -93,15 +93,8 @@ class Outages:
 
     def result(self, services: Sequence[Service]) -> CheckResult:
         """The result of the check. It names the longest outage even if this is no violation."""
-        timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
-        found = [
-            (outage, service)
-            for service in services
-            for node in (None, *service.equals(self.faults))
-            for outage in service.outages(node, timeout_ns)
-        ]
-        found.sort(key=lambda it: (it[0].node is not None, -it[0].length_ns))
-        longest = next((it for it, _ in found if it.node is None), None)
+        found = self._outages(services)
+        longest = next((outage for outage, _ in found if outage.node is None), None)
         figures: dict[str, Value] = {
             "longest_ms": longest.length_ns // MILLISECOND if longest else 0
         }
@@ -119,7 +112,9 @@ class Outages:
             reason = doubts[0].sentence.removesuffix(".")
             return CheckResult(OUTAGES, Verdict.UNKNOWN, reason, figures=figures, doubts=doubts[:1])
         for outage, service in found:
-            if self._exceeded(outage, Starvation()) and (why := self._excuse(outage, service)):
+            exceeds_if_overload_is_ignored = self._exceeded(outage, Starvation())
+            why = self._excuse(outage, service) if exceeds_if_overload_is_ignored else ""
+            if why:
                 words = f"{outage}, but {why}"
                 figures |= {IDLE: True, UNJUDGED: words}
                 return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
@@ -132,10 +127,25 @@ class Outages:
         figures[REMARK] = f"The longest outage: {words}."
         return CheckResult(OUTAGES, Verdict.VALID, f"within the limits; {words}", figures=figures)
 
+    def _outages(self, services: Sequence[Service]) -> list[tuple[Outage, Service]]:
+        """The outages of the whole cluster, then those of single nodes, each the longest first."""
+        timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
+        found = [
+            (outage, service)
+            for service in services
+            for node in (None, *service.equals(self.faults))
+            for outage in service.outages(node, timeout_ns)
+        ]
+        found.sort(key=lambda pair: (pair[0].node is not None, -pair[0].length_ns))
+        return found
+
     def with_waits(
         self, result: CheckResult, operations: Sequence[Operation], recovery_ns: tuple[int, int]
     ) -> CheckResult:
-        """Names a longer outage after the load. The check ``liveness`` judges it."""
+        """Replaces the remark about the longest outage, if a longer one ended after the load.
+
+        The verdict stays, because the check ``liveness`` judges such an outage.
+        """
         timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
         since, until = longest_wait(operations, recovery_ns, timeout_ns)
         remark = result.figures.get(REMARK, "")
@@ -151,11 +161,17 @@ class Outages:
         return replace(result, figures={**result.figures, REMARK: remark}) if remark else result
 
     def _calm_parts(self, outage: Outage) -> Iterator[tuple[int, int, bool]]:
-        """The parts of an outage without a fault, and whether each one follows a fault."""
+        """Yields each part of an outage without a fault: its start, its end, and a flag.
+
+        The flag says whether the part begins just after a fault or a repair. No part extends beyond
+        the first exit of a server.
+        """
         until = min(outage.until, self.exit_ns)
         healed = -AFTERMATH_NS
         spans = [(began, ended) for began, ended, _ in _spans(self.faults)]
-        for began, ended in (*sorted([*spans, *self.repairs]), (FOREVER, FOREVER)):
+        busy_periods = sorted([*spans, *self.repairs])
+        busy_periods.append((FOREVER, FOREVER))  # Yields the part after the last fault.
+        for began, ended in busy_periods:
             since = max(outage.since, healed)
             if since < min(began, until):
                 yield since, min(began, until), since < healed + AFTERMATH_NS
@@ -166,13 +182,13 @@ class Outages:
         spec = self.plan.spec
         if not spec.max_outage_s:
             return ""
-        for since, until, recovers in self._calm_parts(outage):
+        for since, until, follows_fault in self._calm_parts(outage):
             limit_s = spec.max_outage_s
             flag = "--max-outage"
             # A fault may give a node another role, so ``liveness`` counts the serving nodes.
-            if recovers and outage.node:
+            if follows_fault and outage.node:
                 continue
-            if recovers and self.plan.longest_recovery_s > limit_s:
+            if follows_fault and self.plan.longest_recovery_s > limit_s:
                 limit_s = self.plan.longest_recovery_s
                 flag = "--recovery-timeout"
             excused_ns = starvation.excused_ns(since, until)
@@ -183,16 +199,17 @@ class Outages:
 
     def _is_certain(self, outage: Outage, service: Service) -> bool:
         """Whether neither conflicts nor a new leader without clients can explain an outage."""
-        if any(it.call.f == TXN and it.outcome is Outcome.FAIL for it in outage.calls):
+        if any(call.call.f == TXN and call.outcome is Outcome.FAIL for call in outage.calls):
             calls = service.at(outage.node)
-            usual = len(service.served(calls)) / max(1, len(calls) - len(outage.calls))
-            if max(0.0, 1 - usual) ** len(outage.calls) > BY_CHANCE:
+            usual_success = len(service.served(calls)) / max(1, len(calls) - len(outage.calls))
+            chance_that_all_fail = max(0.0, 1 - usual_success) ** len(outage.calls)
+            if chance_that_all_fail > BY_CHANCE:
                 return False
-        return (
-            outage.node is not None
-            or {*map(called_node, outage.calls)} >= {*self.plan.called_nodes}
-            or any((it.node or "").endswith(OR_PEER) for it in outage.calls)
-        )
+        if outage.node is not None:
+            return True
+        has_called_each_node = {*map(called_node, outage.calls)} >= {*self.plan.called_nodes}
+        driver_chooses_node = any((call.node or "").endswith(OR_PEER) for call in outage.calls)
+        return has_called_each_node or driver_chooses_node
 
     def _excuse(self, outage: Outage, service: Service) -> str:
         """Why an outage that exceeds its limit does not count. Empty if it is no sign of a flaw."""
@@ -203,16 +220,20 @@ class Outages:
         return ""
 
     def _circumstances(self, outage: Outage) -> str:
+        """A sentence that names what an outage overlaps, to append to its text. May be empty.
+
+        It names the first fault, an overload during at least a quarter of it, and stuck clients.
+        """
         since = outage.since
         until = outage.until
         spans = _spans(ordinary_faults(self.faults))
         faults = (fault for began, ended, fault in spans if began < until and since < ended)
-        found = [f"the {fault.kind} fault {fault.id}" for fault in faults][:1]
+        overlapped = [f"the {fault.kind} fault {fault.id}" for fault in faults][:1]
         if self.excuses.starvation.excused_ns(since, until) >= outage.length_ns / 4:
-            found.append("an overload of this machine")
+            overlapped.append("an overload of this machine")
         if self.excuses.stuck_during(outage) or self.excuses.of_clients_ns(outage, since, until):
-            found.append("a time in which the clients were stuck")
-        return f". It overlaps {' and '.join(found)}" if found else ""
+            overlapped.append("a time in which the clients were stuck")
+        return f". It overlaps {' and '.join(overlapped)}" if overlapped else ""
 
 
 def _spans(faults: Sequence[FaultRecord]) -> Iterator[tuple[int, int, FaultRecord]]:
@@ -225,11 +246,14 @@ def _spans(faults: Sequence[FaultRecord]) -> Iterator[tuple[int, int, FaultRecor
 def _anomaly(outage: Outage, limit: str) -> Anomaly:
     words = str(outage) if outage.node else str(outage).capitalize()
     sentence = f"{words}. Without a fault in force, {limit}."
-    errors = Counter(it.error for it in outage.calls if it.error).most_common(3)
+    commonest_errors = Counter(call.error for call in outage.calls if call.error).most_common(3)
     return Anomaly(
         findings.NO_SERVICE_AT_A_NODE if outage.node else findings.NO_SERVICE,
         sentence,
-        steps=(*(f"Clients got {count:,} × “{error}”." for error, count in errors), sentence),
+        steps=(
+            *(f"Clients got {count:,} × “{error}”." for error, count in commonest_errors),
+            sentence,
+        ),
         at_ns=outage.since,
         nodes=(outage.node,) if outage.node else (),
         unserved=outage.kind,

@@ -40,7 +40,10 @@ def question(sign: Sign, sentence: str, plan: Plan, *, has_served: bool = False)
     """The doubt with all its answers. ``has_served`` means that the write only came late."""
     design = "" if has_served else other_design(sign, plan)
     sentences = [design]
-    answers = [(BY_DESIGN, setting(*_ANSWERS[sign][1:]))] if design else []
+    answers: list[tuple[str, str]] = []
+    if design:
+        _, key, value = _ANSWERS[sign]
+        answers.append((BY_DESIGN, setting(key, value)))
     if sign is Sign.NEEDS_RESTART:
         strict = setting("after-disk-error", SERVES)
     else:

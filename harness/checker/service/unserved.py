@@ -34,7 +34,10 @@ class Refusal(NamedTuple):
 def with_unserved(
     ready: CheckResult, evidence: Evidence, recovery: Recovery, excuses: Excuses
 ) -> CheckResult:
-    """The result for a cluster that has become ``ready``."""
+    """Judges the calls that failed after the cluster had become ready. Else returns ``ready``.
+
+    The first refusal that is a violation decides. Without one, the refusals are doubts.
+    """
     probes = [probe for probe in events_of(evidence.events, Probe) if probe.errors]
     refusals = [Refusal(probe) for probe in probes if probe.key is None]
     refusals += _of_keys(evidence, [probe for probe in probes if probe.key is not None])
@@ -44,9 +47,11 @@ def with_unserved(
     words = (
         f"{show_ms(probe.until_ns - recovery.since_ns)} after the load, {_problem(probe, evidence)}"
     )
-    late = (one.ended for one in exits_of(evidence) if one.ended.at_ns > recovery.until_ns)
+    late_exits = [one.ended for one in exits_of(evidence) if one.ended.at_ns > recovery.until_ns]
+    exited = ""
     # The check ``crashes`` judges such an exit. A request may rightly have caused it.
-    exited = next((f"{one.node} has exited meanwhile" for one in late if not probe.is_request), "")
+    if late_exits and not probe.is_request:
+        exited = f"{late_exits[0].node} has exited meanwhile"
     if excuse := probe.obstacle or exited or excuses.for_silence(probe.since_ns, probe.until_ns):
         return unjudged(ready, f"{words}, but {excuse}")
     anomaly = Anomaly(
@@ -58,13 +63,16 @@ def with_unserved(
         unserved="" if probe.is_request else probe.kind,
     )
     broken = replace(ready, verdict=Verdict.INVALID, reason=words, anomalies=(anomaly,))
-    if not (broken := excuses.unless_damaged(broken)).anomalies or doubt is None:
+    broken = excuses.unless_damaged(broken)
+    is_excused = not broken.anomalies
+    if is_excused or doubt is None:
         return broken
     doubts = tuple(refusal.doubt for refusal in refusals if refusal.doubt)
     return replace(ready, verdict=Verdict.UNKNOWN, reason=words, doubts=doubts)
 
 
 def _problem(probe: Probe, evidence: Evidence) -> str:
+    """A clause that says which calls were not served, with the error of the first node."""
     assert evidence.plan
     node, error = next(iter(probe.errors.items()))
     if probe.is_request:
@@ -76,19 +84,31 @@ def _problem(probe: Probe, evidence: Evidence) -> str:
 
 
 def _of_keys(evidence: Evidence, writes: Sequence[Probe]) -> Iterator[Refusal]:
+    """Yields the refusals of single keys: unread keys first, and then the failed ``writes``.
+
+    An unread key is a violation if its read is owed and had enough time. A failed write is one if
+    the key has taken a write before. The other cases are doubts.
+    """
     assert evidence.plan
     operations = evidence.history.operations
     reads = final_reads(operations) if last_of(evidence.events, FinalReadsEnded) else {}
-    if not ((left := unread(reads)) or writes):
+    unread_keys = unread(reads)
+    if not (unread_keys or writes):
         return
     keys = Keys(operations, has_large_values=evidence.plan.spec.dataset == LARGE)
-    probes = [_as_probe(name, tries) for name, tries in left.items()]
-    owed = [one for one in probes if keys.owes_read(one.key) and _had_time(left[one.key], evidence)]
-    yield from map(Refusal, owed[:1])
-    for probe in probes[:1]:
+    probes = [_as_probe(name, tries) for name, tries in unread_keys.items()]
+    owed = [
+        one
+        for one in probes
+        if keys.owes_read(one.key) and _had_time(unread_keys[one.key], evidence)
+    ]
+    if owed:
+        yield Refusal(owed[0])
+    if probes:
+        probe = probes[0]
         sentence = (
-            f"{len(left):,} of {counted(len(reads), 'key')} with acknowledged writes could not be "
-            f"read at the end: {_problem(probe, evidence)}."
+            f"{len(unread_keys):,} of {counted(len(reads), 'key')} with acknowledged writes "
+            f"could not be read at the end: {_problem(probe, evidence)}."
         )
         next_step = (
             "Its data may be lost, or too large for an answer. Read the servers' logs, and let "
@@ -101,7 +121,8 @@ def _of_keys(evidence: Evidence, writes: Sequence[Probe]) -> Iterator[Refusal]:
         )
         next_step = "No write of this key has ever worked. Read the servers' logs."
         doubt = Doubt(Sign.REFUSED_KEY, sentence, next_step, probe.key)
-        yield Refusal(probe, doubt if keys[probe.key].written_ns < 0 else None)
+        was_never_written = keys[probe.key].written_ns < 0
+        yield Refusal(probe, doubt if was_never_written else None)
 
 
 def _as_probe(key: Value, tries: Sequence[Operation]) -> Probe:
@@ -121,4 +142,6 @@ def _had_time(tries: Sequence[Operation], evidence: Evidence) -> bool:
     counts = Counter(map(called_node, sent))
     if any(counts[node] < LEAST_CALLS for node in evidence.plan.called_nodes):
         return False
-    return sent[-1].start - sent[0].start >= evidence.plan.longest_recovery_s * SECOND > 0
+    tried_ns = sent[-1].start - sent[0].start
+    limit_ns = evidence.plan.longest_recovery_s * SECOND
+    return limit_ns > 0 and tried_ns >= limit_ns
