@@ -135,23 +135,24 @@ def functions_of(workload: str) -> tuple[str, ...]:
 
 
 def _drafts(workload: str, keys: int) -> list[Draft]:
-    found = []
+    """Lists every call that Hypothesis can choose, by key and with the simplest function first."""
+    drafts = []
     for number in range(1, keys + 1):
         for f in functions_of(workload):
             deltas = (1, 2, 3) if f == "increment" else (None,)
             backs = (0, 1) if f == "cas" else (0,)
-            found += [Draft(f, f"k{number}", it, back) for it in deltas for back in backs]
-    return found
+            drafts += [Draft(f, f"k{number}", delta, back) for delta in deltas for back in backs]
+    return drafts
 
 
 def _laid_out(workload: str, drawn: list[tuple[int, int, int, Call]], final: bool) -> Operations:
     """Sorts the calls by time, and fills in the values that depend on earlier calls."""
-    given: defaultdict[Value, list[int]] = defaultdict(list)
-    found = []
+    written: defaultdict[Value, list[int]] = defaultdict(list)
+    scripted = []
     for slot, late_ms, thread, call in sorted(drawn, key=lambda item: item[:3]):
-        made = filled_in(call, given[call.key]) if isinstance(call, Draft) else call
-        found.append(ScriptedCall(thread, 2 * slot * SLOT_NS + late_ms * MILLISECOND, made))
-    return Operations(workload, tuple(found), final)
+        made = filled_in(call, written[call.key]) if isinstance(call, Draft) else call
+        scripted.append(ScriptedCall(thread, 2 * slot * SLOT_NS + late_ms * MILLISECOND, made))
+    return Operations(workload, tuple(scripted), final)
 
 
 def filled_in(draft: Draft, given: list[int]) -> Call:
@@ -198,13 +199,13 @@ def final_calls(calls: Iterable[Call], nodes: Sequence[str]) -> Iterator[tuple[s
             functions[call.key][call.f] += 1
     if changed:
         yield from ((node, read_of(changed)) for node in nodes)
-    for key, made in functions.items():
-        if made["enqueue"]:
+    for key, counts in functions.items():
+        if counts["enqueue"]:
             # The additional dequeue finds the queue empty, which shows what was lost.
-            for node in islice(cycle(nodes), made["enqueue"] + 1):
+            for node in islice(cycle(nodes), counts["enqueue"] + 1):
                 yield node, Call("dequeue", key)
         else:
-            for f in sorted({*map(_shown_by, made)} - {""}):
+            for f in sorted({*map(_shown_by, counts)} - {""}):
                 yield from ((node, Call(f, key)) for node in nodes)
 
 
@@ -213,6 +214,7 @@ def _shown_by(f: str) -> str:
     known = known_functions().get(f)
     if known is None or f in BLIND | PLAIN_READS:
         return "read"
-    return known.read_by or (
-        f if known.result and known.shows_writes and not known.argument else ""
-    )
+    if known.read_by:
+        return known.read_by
+    shows_state = known.result and known.shows_writes and not known.argument
+    return f if shows_state else ""

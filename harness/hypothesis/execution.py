@@ -105,25 +105,32 @@ def execute(
 
 
 def _as_example(scenario: Scenario, key: str, run: Callable[[], _Example]) -> Result:
-    """Makes the run of an example, unless Hypothesis only repeats the example."""
+    """Returns the result of ``run``. The final repetition of an example gets the stored result.
+
+    ``key`` stands for the options of the run. An inconclusive example is rejected, until there have
+    been :data:`MOST_INCONCLUSIVE` in a row.
+    """
     if Phase.shrink in settings().phases or settings().deadline is not None:
         raise UsageError("Runs on real nodes need other settings. Add @settings(REAL_NODES).")
     if scenario != _memory.scenario:
         _memory.scenario = scenario
         _memory.outcomes = {}
     # Hypothesis repeats a failed example to print it, and reports a flaky test if it then passes.
-    final = current_build_context().is_final
+    is_repetition = current_build_context().is_final
     outcome = _memory.outcomes.pop(key, None)
-    if outcome is None or not final:
+    if outcome is None or not is_repetition:
         try:
             outcome = run()
         except BaseException as error:  # Hypothesis also repeats an example after a time limit.
             outcome = error
-    if not final:
+    if not is_repetition:
         _memory.outcomes[key] = outcome
     if isinstance(outcome, BaseException):
         raise outcome
-    _memory.inconclusive = _memory.inconclusive + 1 if outcome.inconclusive and not final else 0
+    if outcome.inconclusive and not is_repetition:
+        _memory.inconclusive += 1
+    else:
+        _memory.inconclusive = 0
     if 0 < _memory.inconclusive < MOST_INCONCLUSIVE:
         reject()
     return outcome.result
@@ -132,6 +139,7 @@ def _as_example(scenario: Scenario, key: str, run: Callable[[], _Example]) -> Re
 def _run(
     scenario: Scenario, check: Check | None, shrink_s: float, out: Path, options: dict[str, Any]
 ) -> _Example:
+    """Runs a scenario, and shrinks it if it has a violation or fails ``check``."""
     if not any(options.get(name) for name in SYSTEMS):
         raise UsageError(
             "No system given. Pass the options of harness.run(), or **cluster.options in pytest."
@@ -168,6 +176,7 @@ def _run(
 
 
 def _fails_check(record: RunRecord, check: Check) -> bool:
+    """Whether an assertion of the user's ``check`` fails for this run."""
     # A smaller run may lack the calls or faults that the function expects. Its error is then not
     # the failure that is being shrunk.
     with suppress(Exception):

@@ -114,17 +114,17 @@ def schedules(
     for name in named:
         if not any(kind.family == plugins.variant_of(name)[0] for kind in possible[greatest]):
             raise UsageError(f"{name} is not possible with {greatest} nodes")
-    longest = max(map(len, possible.values()))
+    most_kinds = max(map(len, possible.values()))
     fault = st.tuples(
         st.integers(0, round(within_s * SECOND) // SLOT_NS),
         st.integers(1, round(longest_s * SECOND) // SLOT_NS),
-        st.integers(0, max(0, longest - 1)),
+        st.integers(0, max(0, most_kinds - 1)),
         st.integers(0, VARIATIONS - 1),
     )
     return st.builds(
         partial(_scheduled, possible),
         st.sampled_from(sorted(possible)),
-        st.lists(fault, max_size=most if longest else 0),
+        st.lists(fault, max_size=most if most_kinds else 0),
         st.integers(0, 9999),
     )
 
@@ -173,15 +173,20 @@ def _scheduled(
     drawn: list[tuple[int, int, int, int]],
     seed: int,
 ) -> Schedule:
+    """Turns the choices of Hypothesis into a schedule, without the faults that are impossible.
+
+    ``possible`` has the kinds of faults for each number of nodes. An item of ``drawn`` has a
+    fault's start and duration in slots, the place of its kind, and its variation.
+    """
     numbers: Counter[str] = Counter()
-    found = []
-    for at, duration, place, drawing in sorted(drawn):
+    steps = []
+    for start_slot, slots, place, drawing in sorted(drawn):
         kinds = possible[nodes]
         step = kinds[place % len(kinds)].planned(node_names(nodes), drawing) if kinds else None
         if step is None:
             continue
-        letters = step.id.rstrip("0123456789")
-        numbers[letters] += 1
-        name = f"{letters}{numbers[letters]}"
-        found.append(FaultStep(name, at * SLOT_NS, duration * SLOT_NS, step.fault))
-    return Schedule(nodes, tuple(found), seed)
+        prefix = step.id.rstrip("0123456789")
+        numbers[prefix] += 1
+        name = f"{prefix}{numbers[prefix]}"
+        steps.append(FaultStep(name, start_slot * SLOT_NS, slots * SLOT_NS, step.fault))
+    return Schedule(nodes, tuple(steps), seed)

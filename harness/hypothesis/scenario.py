@@ -138,8 +138,8 @@ def scenarios(
         found: list[Fault] = []
         end_ns = FIRST_NS - pause_ns
         chosen = draw(st.lists(fault, min_size=len(names), max_size=max(most, len(names))))
-        for place, (other, length, overlaps, variation) in enumerate(chosen):
-            name = names[(place + other) % len(names)]
+        for place, (name_offset, length, overlaps, variation) in enumerate(chosen):
+            name = names[(place + name_offset) % len(names)]
             at_ns = end_ns + pause_ns
             # The engine does not let two faults of one nemesis overlap.
             if overlaps and found and not _active(name, found, _middle(found[-1])):
@@ -150,7 +150,8 @@ def scenarios(
         period_ns = min(usual_ns // ROUNDS_PER_FAULT, FIRST_NS // 2)
         for place, at_ns in enumerate(range(period_ns // 2, end_ns + pause_ns, period_ns)):
             if calls is None:
-                f = functions[(place + draw(st.integers(0, len(functions) - 1))) % len(functions)]
+                function_offset = draw(st.integers(0, len(functions) - 1))
+                f = functions[(place + function_offset) % len(functions)]
                 call: Call = Draft(f, None, 1 if f == "increment" else None)
             else:
                 call = draw(calls)
@@ -186,7 +187,8 @@ def plan_of(scenario: Scenario, system: PreparedRun) -> Plan:
     schedule = []
     for fault in scenario.faults:
         name, step = _step(fault, system)
-        if ":" in name or step.fault.kind not in nemeses:
+        is_specific = ":" in name
+        if is_specific or step.fault.kind not in nemeses:
             nemeses[step.fault.kind] = name
         schedule.append(step)
     script = _script(scenario, system)
@@ -210,7 +212,8 @@ def _step(fault: Fault, system: PreparedRun) -> tuple[str, FaultStep]:
     kinds = [it for it in kinds_of(fault.name) if it.planned(nodes, drawing)]
     if not kinds:
         raise UsageError(f"{fault.name} is not possible with {counted(len(nodes), 'node')}.")
-    if fault.variation % 2 == 0:
+    prefers_leader = fault.variation % 2 == 0
+    if prefers_leader:
         kinds = [it for it in kinds if it.variant == "leader"] or kinds
     kind = kinds[fault.variation // 2 % len(kinds)]
     step = kind.planned(nodes, drawing)
@@ -225,18 +228,19 @@ def _step(fault: Fault, system: PreparedRun) -> tuple[str, FaultStep]:
 
 
 def _script(scenario: Scenario, system: PreparedRun) -> Script:
-    """Each call gets its own client, so that a call without an answer delays no other call.
+    """Converts the rounds of a scenario to a script for the engine.
 
-    The weaker consistency levels are about the calls of one client. For them, each node has one.
+    Each call gets its own client, so that a call without an answer delays no other call. Weaker
+    promises than linearizability are about the calls of one client, so each node then has one.
     """
     nodes = system.plan.nodes
     target = system.target
     has_cas = not isinstance(target, HasFunctions) or "cas" in target.functions
     sent = [*_calls(scenario, nodes, has_cas=has_cas)]
-    shared = system.plan.spec.promise != LINEARIZABLE
-    clients = nodes if shared else tuple(node for _, node, _ in sent)
+    has_client_per_node = system.plan.spec.promise != LINEARIZABLE
+    clients = nodes if has_client_per_node else tuple(node for _, node, _ in sent)
     calls = tuple(
-        ScriptedCall(nodes.index(node) if shared else place, at_ns, call)
+        ScriptedCall(nodes.index(node) if has_client_per_node else place, at_ns, call)
         for place, (at_ns, node, call) in enumerate(sent)
     )
     return Script(clients, calls, tuple(final_calls((it.call for it in calls), nodes)))
@@ -245,20 +249,25 @@ def _script(scenario: Scenario, system: PreparedRun) -> Script:
 def _calls(
     scenario: Scenario, nodes: Sequence[str], *, has_cas: bool
 ) -> Iterator[tuple[int, str, Call]]:
+    """Yields the time, the node and the call for each call of each round.
+
+    A target without compare-and-set gets a write in its place.
+    """
     written: defaultdict[Value, list[int]] = defaultdict(list)
-    for it in scenario.rounds:
-        if not isinstance(it.call, Draft):
-            yield it.at_ns, nodes[it.shift % len(nodes)], it.call
+    for round_ in scenario.rounds:
+        if not isinstance(round_.call, Draft):
+            yield round_.at_ns, nodes[round_.shift % len(nodes)], round_.call
             continue
-        f = "write" if it.call.f == "cas" and not has_cas else it.call.f
+        f = "write" if round_.call.f == "cas" and not has_cas else round_.call.f
         for place, node in enumerate(nodes):
-            turn = place + it.shift
+            turn = place + round_.shift
             if scenario.workload in STEPS:
                 steps = steps_of_round(scenario.workload, turn, len(nodes), writes=f == "write")
-                yield it.at_ns, node, filled_in(Draft(TXN, None, steps), written[None])
+                yield round_.at_ns, node, filled_in(Draft(TXN, None, steps), written[None])
                 continue
             for key in _keys(f, turn, len(nodes)):
-                yield it.at_ns, node, filled_in(replace(it.call, f=f, key=key), written[key])
+                call = filled_in(replace(round_.call, f=f, key=key), written[key])
+                yield round_.at_ns, node, call
 
 
 def _keys(f: str, turn: int, count: int) -> list[str]:
@@ -268,4 +277,8 @@ def _keys(f: str, turn: int, count: int) -> list[str]:
     keys, so that the result does not depend on which node leads.
     """
     keys = [f"k{number + 1}" for number in range(count)]
-    return {"read": keys, "generate": keys[:1]}.get(f, [keys[turn % count]])
+    if f == "read":
+        return keys
+    if f == "generate":
+        return keys[:1]
+    return [keys[turn % count]]

@@ -120,6 +120,7 @@ class Shrinker:
                 self._keep()
 
     def _fails(self, scenario: Scenario, scratch: Path) -> bool:
+        """Runs a scenario in ``scratch``. If it fails, its run becomes :attr:`smallest`."""
         plan = plan_of(_without_idle_start(scenario), self.system)
         plan = replace(plan, shrunk_from=path_words(self.first.folder))
         record = run_blocking(prepare_again(plan), scratch, plays_scripts=False)
@@ -129,6 +130,7 @@ class Shrinker:
         return has_failed
 
     def _keep(self) -> None:
+        """Copies the smallest run from the scratch folder to ``out``, unless it is the first."""
         if self.smallest is not self.first and self.smallest.plan is not None:
             folder = RunFolder.create(self.out, self.smallest.plan.spec).path
             shutil.copytree(self.smallest.folder, folder, dirs_exist_ok=True)
@@ -143,6 +145,7 @@ class Shrinker:
         assert script is not None
 
         def planned_ns(operation: Operation) -> int:
+            """When the script has this call. Of equal calls, the nearest in time counts."""
             made = operation.process % len(script.clients), operation.call
             times = (it.at_ns for it in script.calls if (it.thread, it.call) == made)
             return min(times, key=lambda at_ns: abs(at_ns - operation.start))
@@ -156,6 +159,7 @@ class Shrinker:
 
 
 def _without_idle_start(scenario: Scenario) -> Scenario:
+    """Moves all faults and rounds earlier, so that the first one begins by :data:`FIRST_NS`."""
     parts: list[Fault | Round] = [*scenario.faults, *scenario.rounds]
     idle_ns = max(0, min(it.at_ns for it in parts) - FIRST_NS)
     return replace(

@@ -39,7 +39,8 @@ def filled_steps(steps: Sequence[DraftStep], given: list[int]) -> Iterator[Step]
         given.append(len(given) + 1)
         if f == WRITE:
             yield READ, number, None  # shows which version the write replaces
-        yield (f, given[-1], number) if f == INSERT else (f, number, given[-1])
+        unique = given[-1]
+        yield (f, unique, number) if f == INSERT else (f, number, unique)
 
 
 def steps_of_round(workload: str, turn: int, count: int, *, writes: bool) -> tuple[DraftStep, ...]:
