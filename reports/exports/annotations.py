@@ -67,14 +67,14 @@ def commands(reports: Sequence[Report], notices: Sequence[str] = ()) -> tuple[st
     GitHub shows only the first ten errors and the first ten warnings. If there are more, the
     tenth one says how many are not shown. Accepted findings are notices.
     """
-    soft = (RunOutcome.INCONCLUSIVE,)
+    warned = (RunOutcome.INCONCLUSIVE,)
     ordered = sorted(reports, key=_worst_first)
-    errors = [it for it in ordered if _outcome(it) not in (RunOutcome.PASSED, *soft)]
-    warnings = [it for it in ordered if _outcome(it) in soft]
-    shown = (finding for report in ordered for finding in report.record.ending.findings)
-    known = {one.id: findings.accepted_words(one) for one in shown if one.accepted}
+    errors = [it for it in ordered if _outcome(it) not in (RunOutcome.PASSED, *warned)]
+    warnings = [it for it in ordered if _outcome(it) in warned]
+    all_findings = (finding for report in ordered for finding in report.record.ending.findings)
+    accepted = {one.id: findings.accepted_words(one) for one in all_findings if one.accepted}
     absent = (words for report in ordered for words in report.absent)
-    notices = [*dict.fromkeys((*notices, *known.values(), *absent))]
+    notices = [*dict.fromkeys((*notices, *accepted.values(), *absent))]
     return (*_lines("error", errors), *_lines("warning", warnings), *map(_notice, notices))
 
 
@@ -87,6 +87,10 @@ def _outcome(report: Report) -> RunOutcome:
 
 
 def _lines(level: str, reports: Sequence[Report]) -> list[str]:
+    """A workflow command of this ``level`` for each of the first :data:`PER_KIND` reports.
+
+    A long message loses its last facts, but keeps its end: the cause and the first command.
+    """
     found = []
     for number, report in enumerate(reports[:PER_KIND], 1):
         more = len(reports) - PER_KIND
@@ -95,7 +99,8 @@ def _lines(level: str, reports: Sequence[Report]) -> list[str]:
         causes += [f"{report.cause_label}: {words}" for words in report.causes[:1]]
         end = [shorten(words, LONGEST_CAUSE) for words in causes]
         end += [shorten(f"{one.label}: {one.text}", LONGEST_COMMAND) for one in report.commands[:1]]
-        end += [f"and {more} more"] if number == PER_KIND and more > 0 else []
+        if number == PER_KIND and more > 0:
+            end.append(f"and {more} more")
         facts = [report.headline, *filter(None, [*report.evidence, report.level_line])]
         if report.proof is not None:
             facts += report.proof.lines

@@ -69,15 +69,8 @@ class Brief:
         suite = self.suite
         if not suite.combinations:
             return ""
-        names = []
-        for system in dict.fromkeys(one.spec.target for one in suite.combinations):
-            runs = (run.figures for run in suite.measured if run.system == system)
-            versions = dict.fromkeys(
-                " ".join(pair) for run in runs for pair in run.versions.items()
-            )
-            own = [version for version in versions if version.startswith(f"{system} ")]
-            others = ", ".join(version for version in versions if version not in own)
-            names.append((" and ".join(own) or system) + (f" ({others})" if others else ""))
+        systems = dict.fromkeys(one.spec.target for one in suite.combinations)
+        names = [_with_versions(suite, system) for system in systems]
         sizes = sorted({len(one.spec.node_names) for one in suite.combinations})
         nodes = "1 node" if sizes == [1] else f"{joined([*map(str, sizes)])} nodes"
         has_versions = any(run.system in run.figures.versions for run in suite.measured)
@@ -137,7 +130,7 @@ class Brief:
         return [*filter(None, (self._went_through(), self._longest_outage())), *self._load_gaps()]
 
     def _load_gaps(self) -> Iterator[str]:
-        """The kinds of call that have worked in no run of their system, and a low load."""
+        """Yields sentences about calls that worked in no run of a system, and about a low load."""
         runs = self.suite.measured
         errors: dict[tuple[str, str], list[str]] = {}
         for run in runs:
@@ -151,6 +144,7 @@ class Brief:
             yield clean(f"{slow[0]} This concerns {len(slow)} of {counted(len(runs), 'run')}.")
 
     def _went_through(self) -> str:
+        """A sentence that counts the elections, crashes and situations in runs with a verdict."""
         suite = self.suite
         if not suite.conclusive:
             return "No run had a verdict." if suites.doubts(suite) else ""
@@ -165,8 +159,10 @@ class Brief:
             parts.append(f"{count(crashes)} {'crash' if crashes == 1 else 'crashes'}")
         if suite.states:
             parts.append(counted(suite.states, "crash state"))
-        if situations := self.situations or ("0 situations" if is_cluster and runs else ""):
+        if situations := self.situations:
             parts.append(situations)
+        elif is_cluster and runs:
+            parts.append("0 situations")
         if not parts:
             return ""
         words = f"The runs with a verdict went through {joined(tuple(parts), 'and')}."
@@ -184,6 +180,7 @@ class Brief:
         return counted(reached, "situation") if reached else ""
 
     def _longest_outage(self) -> str:
+        """A sentence about the longest outage of the suite. Empty if there was none."""
         row = next(iter(self.suite.outages), None)
         if not (row and row.worst):
             return ""
@@ -241,6 +238,16 @@ class Brief:
     def sentences(self) -> list[str]:
         """All that follows the outcome, except the findings and the commands."""
         return [*filter(None, (self.tested, self.counts, *self.worth, self.reason, self.obstacle))]
+
+
+def _with_versions(suite: Suite, system: str) -> str:
+    """A system with the versions that its runs have had. Other programs follow in brackets."""
+    runs = (run.figures for run in suite.measured if run.system == system)
+    versions = dict.fromkeys(" ".join(pair) for run in runs for pair in run.versions.items())
+    own = [version for version in versions if version.startswith(f"{system} ")]
+    others = ", ".join(version for version in versions if version not in own)
+    name = " and ".join(own) or system
+    return f"{name} ({others})" if others else name
 
 
 def is_overloaded(row: Outages) -> bool:

@@ -39,26 +39,29 @@ class Line:
 
 
 def lines(suite: Suite) -> list[Line]:
-    """The rows that were allowed or reached, the needed ones first. Then the servers' own."""
+    """Lists the rows that were allowed or reached, the needed ones first.
+
+    The assertions of the servers follow, the rarest one first.
+    """
     checklist = suite.checklist
     counts = Counter(checklist.counts)
     needed = checklist.needed
-    ours = [
+    situations = [
         Line(
-            name,
-            row.words,
-            counts[name],
-            counts[name + WITH_OVERWRITES],
-            name in needed,
+            id=name,
+            situation=row.words,
+            count=counts[name],
+            with_overwrites=counts[name + WITH_OVERWRITES],
+            needed=name in needed,
         )
         for name, row in rows.ROWS.items()
         if name in checklist.allowed or counts[name]
     ]
-    theirs = (
+    assertions = (
         Line(clean(f"assertion: {name}"), clean(f"The server's assertion “{name}”"), number)
         for name, number in sorted(checklist.assertions.items(), key=lambda pair: pair[::-1])
     )
-    return [*sorted(ours, key=lambda line: not line.needed), *theirs]
+    return [*sorted(situations, key=lambda line: not line.needed), *assertions]
 
 
 def copies_words(suite: Suite) -> str:

@@ -107,14 +107,15 @@ class _Issue:
         """The system's name with its version. Empty if the version is not known."""
         name = self.plan.spec.target
         settings = dict(self.report.settings)
-        packages = (it.partition(" (")[0] for it in self.setup.packages if name.lower() in it)
-        known = (
-            *(settings.get(it, "") for it in ("server", "server_version", "version")),
+        own_packages = (package for package in self.setup.packages if name.lower() in package)
+        candidates = (
+            *(settings.get(key, "") for key in ("server", "server_version", "version")),
             self.plan.versions.get(name, ""),
-            *packages,
+            *(package.partition(" (")[0] for package in own_packages),
         )
-        found = next((it for it in known if re.search(r"\d\.\d", it)), "")
-        return f"{name} {found}" if re.match(r"v?\d", found) else found
+        version = next((words for words in candidates if re.search(r"\d\.\d", words)), "")
+        lacks_name = re.match(r"v?\d", version)
+        return f"{name} {version}" if lacks_name else version
 
     def text(self) -> str:
         sections = (
@@ -180,10 +181,10 @@ class _Issue:
     def _system(self) -> Iterator[str]:
         plan = self.plan
         setup = self.setup
-        known = self.plan.versions
+        versions = self.plan.versions
         if plan.runtime == VM:
-            known = {**known, "kernel": setup.guest_kernel}
-        programs = [f"{name} {it}" for name, it in known.items() if name not in _OF_HARNESS]
+            versions = {**versions, "kernel": setup.guest_kernel}
+        programs = [f"{name} {it}" for name, it in versions.items() if name not in _OF_HARNESS]
         if plan.spec.server and setup.programs and not plan.spec.services:
             # The first word of the command may only start the server, as ``env`` does.
             running = [*setup.programs]
@@ -195,7 +196,7 @@ class _Issue:
             "The servers run": ", ".join(setup.packages or (() if self.release else programs)),
             "The client uses": ", ".join(setup.drivers),
             "Test machine": ", ".join(
-                f"{it} {known[it]}" for it in ("kernel", "machine", "python") if known.get(it)
+                f"{it} {versions[it]}" for it in ("kernel", "machine", "python") if versions.get(it)
             ),
         }
         yield "## System"
@@ -216,17 +217,18 @@ class _Issue:
         proof = self.report.proof
         anomaly = self.anomaly
         yield "## What happened"
-        told = [] if anomaly.transactions else [*(anomaly.steps or [anomaly.sentence])]
+        proof_steps: list[str] = []
         if example:
-            told = []
             for actor in example.actors:
                 call = actor.operation
                 end = "" if call.end is None else f" to {instant(call.end)}"
                 node = f" at {call.node}" if call.node else ""
-                told.append(f"{instant(call.start)}{end}{node}: {example.sentence(actor)}")
-        if earlier := len(told[:-MOST_STEPS]):
+                proof_steps.append(f"{instant(call.start)}{end}{node}: {example.sentence(actor)}")
+        elif not anomaly.transactions:
+            proof_steps = [*(anomaly.steps or [anomaly.sentence])]
+        if earlier := len(proof_steps[:-MOST_STEPS]):
             yield f"The proof begins with {counted(earlier, 'more step')}."
-        yield self._list(told[-MOST_STEPS:])
+        yield self._list(proof_steps[-MOST_STEPS:])
         yield self._block(filter(None, sequence.lines(anomaly)))
         if proof:
             yield self._list((*proof.lines, proof.conclusion, *proof.during))
@@ -263,12 +265,12 @@ class _Issue:
         return [remark for remark in remarks if remark not in causes]
 
     def _frequency(self) -> Iterator[str]:
-        # The run that found the violation says nothing about how often it repeats.
-        counts = [
-            f"In {found:,} of {tried:,} {_WAYS[way]}."
-            for way, (found, tried) in self.record.repeats.counts.items()
-            if way in _WAYS and tried > (way in (SEEDS, SUITE))
-        ]
+        counts = []
+        for way, (found, tried) in self.record.repeats.counts.items():
+            # The run that found the violation says nothing about how often it repeats.
+            repetitions = tried - 1 if way in (SEEDS, SUITE) else tried
+            if way in _WAYS and repetitions > 0:
+                counts.append(f"In {found:,} of {tried:,} {_WAYS[way]}.")
         yield "## How often it happens"
         yield self._list(counts)
         if self.plan.simulated or self.plan.runtime == VM:
@@ -320,6 +322,7 @@ class _Issue:
             yield f"This run has {self.report.counts.words()}. It was not made smaller."
 
     def _logs(self) -> Iterator[str]:
+        """The errors in the log of each node. The nodes of the violation get the room first."""
         record = self.record
         at_ns = self.anomaly.at_ns or record.duration_ns
         nodes = sorted(record.logs, key=lambda it: it not in self.anomaly.nodes)

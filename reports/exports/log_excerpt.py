@@ -24,7 +24,10 @@ _VERSION = re.compile(
 
 
 def errors(record: RunRecord, node: str, at_ns: int, hide: Callable[[str], str]) -> list[str]:
-    """The messages of a node that tell most about ``at_ns``, in their order and each one once."""
+    """Quotes the messages of a node that tell most about ``at_ns``, in their order and each once.
+
+    A crash comes with its stack. ``hide`` is applied to each quoted line.
+    """
     lines = _lines(record.logs[node])
     times = (
         record.wall_ns and run_time(line, record.wall_ns, record.duration_ns) for line in lines
@@ -35,17 +38,18 @@ def errors(record: RunRecord, node: str, at_ns: int, hide: Callable[[str], str])
         entries = [entry for entry in entries if not _is_about_tear_down(entry, record)]
     messages = rank(reversed(entries), at_ns)  # Without times, the last entries come first.
     counts = {message[0].place: len(message) for message in messages[:MOST]}
-    shown = set(counts)
+    shown_places = set(counts)
     if crashes := [message[0] for message in messages[:MOST] if message[0].level is Level.CRASH]:
-        shown.update(_stack(crashes, len(lines)))
-    found = []
-    for place in sorted(shown):
+        shown_places.update(_stack(crashes, len(lines)))
+    excerpt = []
+    for place in sorted(shown_places):
         indent = "  " if lines[place][0].isspace() else ""
         count = f"  [{counts[place]:,} times]" if counts.get(place, 1) > 1 else ""
-        found.append(indent + quoted(hide(lines[place])) + count)
-    if more := sum(shown.isdisjoint(entry.place for entry in message) for message in messages):
-        found.append(f"[and {counted(more, 'other message')}]")
-    return found
+        excerpt.append(indent + quoted(hide(lines[place])) + count)
+    more = sum(shown_places.isdisjoint(entry.place for entry in message) for message in messages)
+    if more:
+        excerpt.append(f"[and {counted(more, 'other message')}]")
+    return excerpt
 
 
 def version_line(record: RunRecord) -> str:

@@ -58,26 +58,15 @@ def to_markdown(brief: Brief) -> str:
     suite = brief.suite
     out = brief.out
     rows: list[str] = []
-    for one in filter(suites.is_failure, suite.failures):
-        parts = (
-            f"{one.system}: {suites.title(one)}",
-            suites.status(one),
-            suites.change(one),
-            suites.bisect_command(one, out),
-            suites.outside(one),
-        )
-        rows.append(f"- {inline('; '.join(filter(None, parts)))}")
-        rows += [f"  - {inline(words)}" for words in one.first.evidence]
-        if lines := reduction.with_cause(one.reduction):
-            rows += ["", textwrap.indent(fenced("\n".join(lines)), "  "), ""]
-        if not suites.small_run(one) and (words := suites.cause(one)):
-            rows.append(f"  - {inline(words)}")
+    for failure in filter(suites.is_failure, suite.failures):
+        rows += _list_item(failure, out)
     rows += [f"- {inline(words)}" for words in suites.notices(suite)]
     rows += [f"- Covered {name}: {inline(text)}" for name, text in suites.coverage(suite).items()]
     if suite.covered:
         rows += [f"- Not tested: {inline(it)}" for it in suite.covered.hints]
     rows += [f"- {inline(words)}" for words in suites.checklist_remarks(suite)]
-    rows += [""] if rows else []
+    if rows:
+        rows.append("")
     if reached := suites.checklist_lines(suite):
         rows += ["| | checklist | count |", "|---|---|--:|"]
         rows += [f"| {one.mark} | {inline(one.words)} | {count(one.count)} |" for one in reached]
@@ -92,11 +81,29 @@ def to_markdown(brief: Brief) -> str:
             made.options,
         )
         rows.append(f"| {' | '.join(map(inline, cells))} | {suites.words_of(made)} |")
-    for one in (failure for failure in suite.failures if suites.entries(failure)):
-        name = inline(suites.title(one))
+    for failure in filter(suites.entries, suite.failures):
+        name = inline(suites.title(failure))
         rows += ["", f"To accept “{name}”, add this to `{FILE}`, with your reason:"]
-        rows += ["", fenced(suites.entries(one).rstrip("\n"))]
+        rows += ["", fenced(suites.entries(failure).rstrip("\n"))]
     return "\n".join([*_head(brief), *rows, "", ""])
+
+
+def _list_item(failure: SuiteFailure, out: Path) -> list[str]:
+    """The lines of Markdown for a failure: its status, and below it the evidence and the cause."""
+    parts = (
+        f"{failure.system}: {suites.title(failure)}",
+        suites.status(failure),
+        suites.change(failure),
+        suites.bisect_command(failure, out),
+        suites.outside(failure),
+    )
+    rows = [f"- {inline('; '.join(filter(None, parts)))}"]
+    rows += [f"  - {inline(words)}" for words in failure.first.evidence]
+    if lines := reduction.with_cause(failure.reduction):
+        rows += ["", textwrap.indent(fenced("\n".join(lines)), "  "), ""]
+    if not suites.small_run(failure) and (cause := suites.cause(failure)):
+        rows.append(f"  - {inline(cause)}")
+    return rows
 
 
 def to_junit(brief: Brief, failing: Collection[str]) -> str:
@@ -111,13 +118,13 @@ def to_junit(brief: Brief, failing: Collection[str]) -> str:
     root = ET.Element("testsuite", name="harness.suite", timestamp=clean(suite.began)[:19])
     passed = RunOutcome.PASSED.word
     broken = RunOutcome.BROKEN.word
-    for place, it in enumerate(suite.combinations):
-        classname = clean(f"harness.{it.spec.target}")
-        seconds = sum(it.seconds.get(word, 0.0) for word in (passed, broken, ACCEPTED))
-        cases = {broken: add_case(root, classname, str(it), seconds)}
-        for word in sorted(it.words.keys() - {passed, broken, ACCEPTED}):
-            name = f"{it} ({outcome(word)} runs)"
-            cases[word] = add_case(root, classname, name, it.seconds[word])
+    for place, combination in enumerate(suite.combinations):
+        classname = clean(f"harness.{combination.spec.target}")
+        seconds = sum(combination.seconds.get(word, 0.0) for word in (passed, broken, ACCEPTED))
+        cases = {broken: add_case(root, classname, str(combination), seconds)}
+        for word in sorted(combination.words.keys() - {passed, broken, ACCEPTED}):
+            name = f"{combination} ({outcome(word)} runs)"
+            cases[word] = add_case(root, classname, name, combination.seconds[word])
         for failure in (one for one in suite.failures if place in one.seen):
             tag = "error" if failure.word in failing else "skipped"
             problem = ET.SubElement(
@@ -127,16 +134,17 @@ def to_junit(brief: Brief, failing: Collection[str]) -> str:
                 message=clean(failure.first.sentence),
             )
             problem.text = "\n".join([suites.status(failure), *_details(failure, suite, out), ""])
-        if not it.tested:
-            why = "no conclusive run" if it.done else "there was no time for a run"
+        if not combination.tested:
+            why = "no conclusive run" if combination.done else "there was no time for a run"
             tag = "skipped" if suite.covered else "error"
             ET.SubElement(cases[broken], tag, type=RunOutcome.INCONCLUSIVE.word, message=why)
-        known = [
+        accepted = [
             findings.accepted_words(one.finding) for one in suite.accepted if place in one.seen
         ]
-        if known and not len(cases[broken]):
-            ET.SubElement(cases[broken], "skipped", type=ACCEPTED, message=" ".join(known))
-        ET.SubElement(cases[broken], "system-out").text = suites.words_of(it)
+        has_problem = len(cases[broken]) > 0
+        if accepted and not has_problem:
+            ET.SubElement(cases[broken], "skipped", type=ACCEPTED, message=" ".join(accepted))
+        ET.SubElement(cases[broken], "system-out").text = suites.words_of(combination)
     if suite.covered:
         whole = add_case(root, "harness.suite", "most runs have a verdict", 0.0)
         if not (suite.is_conclusive or suites.has_violation(suite)):
@@ -162,6 +170,7 @@ def _seconds(suite: Suite) -> float:
 
 
 def _details(failure: SuiteFailure, suite: Suite, out: Path) -> Iterator[str]:
+    """The body of a failure in JUnit: its evidence, and then labelled facts and commands."""
     texts = [suites.headline(failure), *failure.first.evidence]
     texts += [*suites.steps(failure), suites.cause(failure), *suites.evidence(failure)]
     yield from (f"  {text}" for text in texts if text)

@@ -235,10 +235,12 @@ def coverage(suite: Suite) -> dict[str, str]:
         return {"points": clean(points)} if points else {}
 
     def runs_by(name: str) -> str:
+        """Counts the conclusive runs for each value of the field ``name`` of their specs."""
         runs: Counter[str] = Counter()
-        for it in suite.combinations:
-            runs[str(getattr(it.spec, name))] += it.conclusive
-        return ", ".join(f"{it} ({counted(n, 'run')})" for it, n in runs.most_common() if it)
+        for combination in suite.combinations:
+            runs[str(getattr(combination.spec, name))] += combination.conclusive
+        ranked = runs.most_common()
+        return ", ".join(f"{value} ({counted(number, 'run')})" for value, number in ranked if value)
 
     faults = ", ".join(f"{name} ({n:,})" for name, n in suite.covered.faults.items())
     rows = {
@@ -271,8 +273,9 @@ def cause_words(failure: SuiteFailure) -> str:
     # Early versions stored only the id of a cause.
     name = str(kind_of(failure.cause.removeprefix(PERHAPS)))
     by_id = sentence_about(failure.cause) or (name and f"{name[0].upper()}{name[1:]}.")
-    is_told = any(clean(failure.finding.cause) in words for words in failure.first.evidence)
-    return by_id if is_told else failure.finding.cause or by_id
+    if any(clean(failure.finding.cause) in words for words in failure.first.evidence):
+        return by_id  # The evidence already has the finding's own words.
+    return failure.finding.cause or by_id
 
 
 def small_run(failure: SuiteFailure) -> Reduction | None:
