@@ -41,24 +41,27 @@ def clues(events: Sequence[Event], failed: Collection[str] = ()) -> list[Clue]:
     A violation without operations has no beginning, so the start of the load counts as one. Its
     cause lasts, so the troubles that the ``failed`` nodes logged last come before all others.
     """
-    proof = [event.at for event in events if event.kind == PROOF]
-    if not proof:
+    proof_times = [event.at for event in events if event.kind == PROOF]
+    if not proof_times:
         return []
-    end_ns = proof[-1] + NEAR_NS
-    if len(proof) > 1:
-        return _telling(events, proof[0], end_ns)[:MOST]
+    end_ns = proof_times[-1] + NEAR_NS
+    if len(proof_times) > 1:
+        return _telling(events, proof_times[0], end_ns)[:MOST]
     telling = _telling(events, 0, end_ns)
     troubles = [clue for clue in telling if any(_weight(clue))]
-    own = [clue for clue in troubles if clue.nodes.intersection(failed)] or troubles
-    last_ns = max((clue.last_ns for clue in own), default=0)
-    lasting = [clue for clue in own if clue.last_ns >= last_ns - LEAD_NS][: MOST - 1]
-    first = lasting or _last_lines(events, failed, proof[0])
+    own_troubles = [clue for clue in troubles if clue.nodes.intersection(failed)] or troubles
+    last_ns = max((clue.last_ns for clue in own_troubles), default=0)
+    lasting = [clue for clue in own_troubles if clue.last_ns >= last_ns - LEAD_NS][: MOST - 1]
+    first = lasting or _last_lines(events, failed, proof_times[0])
     places = {clue.place for clue in first}
     return [*first, *(clue for clue in telling if clue.place not in places)][:MOST]
 
 
 def _telling(events: Sequence[Event], begin_ns: int, end_ns: int) -> list[Clue]:
-    """Orders the new messages. Parsing all lines for ``rank`` would take several times longer."""
+    """Finds the messages that first appear in a period or just before it, the weightiest first.
+
+    It does not use ``rank``, because parsing all lines would take several times longer.
+    """
     known: set[bytes] = set()
     new: dict[bytes, Clue] = {}
     for place, line in _lines(events, end_ns):

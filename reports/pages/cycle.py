@@ -48,15 +48,16 @@ def draw(proof: Proof, name: str) -> Markup | None:
     edges = [(it, *places(it, anomaly.transactions)) for it in anomaly.cycle]
     marked = {(it.before, first) for it, first, _ in edges}
     marked |= {(it.after, then) for it, _, then in edges}
-    known = {it.index: it for it in anomaly.transactions}
-    shown = [known[it] for it in dict.fromkeys([*(it.before for it in anomaly.cycle), *known])]
+    by_index = {it.index: it for it in anomaly.transactions}
+    cycle_first = dict.fromkeys([*(edge.before for edge in anomaly.cycle), *by_index])
+    shown = [by_index[index] for index in cycle_first]
     texts = [without_middle(words, STEP) for it in shown for words in it.words]
     texts += [f"{it.name}  {proof.about(it)}" for it in shown]
-    box = max(220.0, *(text_width(it, 14) + 28 for it in texts))
-    labels = [_label(it, known) for it in anomaly.cycle]
-    side = max((text_width(it[1], 13) for it in labels), default=0) + 2 * BEND + 2 * MARGIN
-    width = max(WIDTH, box + 2 * side)
-    left = (width - box) / 2
+    box_width = max(220.0, *(text_width(it, 14) + 28 for it in texts))
+    labels = [_label(it, by_index) for it in anomaly.cycle]
+    side_width = max((text_width(it[1], 13) for it in labels), default=0) + 2 * BEND + 2 * MARGIN
+    width = max(WIDTH, box_width + 2 * side_width)
+    left = (width - box_width) / 2
 
     picture = Picture(name, "cycle")
     heights: dict[tuple[int, int], float] = {}
@@ -64,7 +65,7 @@ def draw(proof: Proof, name: str) -> Markup | None:
     for transaction in shown:
         own = {place for index, place in marked if index == transaction.index}
         picture.raw(f'<g data-event="{transaction.index:d}">')
-        rows = _box(picture, proof, transaction, own, (left, top, box))
+        rows = _box(picture, proof, transaction, own, (left, top, box_width))
         picture.raw("</g>")
         heights |= {(transaction.index, place): y for place, y in rows.items()}
         top = rows[END] + 6 + GAP
@@ -72,16 +73,20 @@ def draw(proof: Proof, name: str) -> Markup | None:
         start = heights[edge.before, first]
         end = heights[edge.after, then]
         # One step can have an arrow on each side of its middle.
-        out, x = (1, left + box) if start < end else (-1, left)
-        start = start + 4 * out
-        end = end - 4 * out
-        turn = x + out * (BEND + 14 * (count % 2 if out > 0 else 0))
+        is_right = start < end
+        outward, x = (1, left + box_width) if is_right else (-1, left)
+        start = start + 4 * outward
+        end = end - 4 * outward
+        stagger = 14 * (count % 2) if is_right else 0
+        turn = x + outward * (BEND + stagger)
         _arrow(picture, edge.kind, x, turn, start, end)
         middle = (start + end) / 2
-        anchor = "start" if out > 0 else "end"
-        text_x = x + out * (BEND + 22 if out > 0 and len(edges) > 2 else BEND + 8)
-        picture.text("kind", text_x, middle - 3, f"{numeral(count + 1)} {label[0]}", anchor)
-        picture.text("small", text_x, middle + 14, label[1], anchor)
+        anchor = "start" if is_right else "end"
+        may_be_staggered = is_right and len(edges) > 2
+        text_x = x + outward * (BEND + 22 if may_be_staggered else BEND + 8)
+        kind, sentence = label
+        picture.text("kind", text_x, middle - 3, f"{numeral(count + 1)} {kind}", anchor)
+        picture.text("small", text_x, middle + 14, sentence, anchor)
     title = f"{counted(len(shown), 'transaction')} that prove the anomaly {anomaly.kind}"
     return picture.markup(width, top - GAP + MARGIN, title, " ".join(proof.lines))
 
@@ -99,7 +104,10 @@ def _box(
     marked: set[int],
     place: tuple[float, float, float],
 ) -> dict[int, float]:
-    """Draws a transaction at ``place``: left, top and width. Returns the height of each step."""
+    """Draws a transaction at ``place``: left, top and width. Returns the y of each drawn step.
+
+    The result also has BEGIN and END. A row with an ellipsis stands for steps that are left out.
+    """
     left, top, width = place
     rows: list[int | None] = []
     for step in range(len(transaction.words)):
@@ -120,7 +128,8 @@ def _box(
             picture.rect("marked", left + 5, y + 1, width - 10, ROW - 2, 4)
         words = "…" if shown is None else without_middle(transaction.words[shown], STEP)
         picture.text("step", left + 12, y + 17, words)
-        heights |= {} if shown is None else {shown: y + ROW / 2}
+        if shown is not None:
+            heights[shown] = y + ROW / 2
     return heights
 
 

@@ -111,23 +111,24 @@ def operation_text(operation: Operation, limit: int = SHORT) -> str:
 
 
 def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[Event]:
+    """Yields an event for each operation. Those of the proof get a label and an explanation."""
     anomalies = (anomaly for result in report.record.results for anomaly in result.anomalies)
-    wrong = {anomaly.culprit: anomaly.sentence for anomaly in anomalies}
-    steps = dict.fromkeys(report.anomaly.operations if report.anomaly else (), ("", ""))
+    violation_of = {anomaly.culprit: anomaly.sentence for anomaly in anomalies}
+    in_proof = dict.fromkeys(report.anomaly.operations if report.anomaly else (), ("", ""))
     if example := report.counterexample:
         for actor in example.actors:
-            steps[actor.operation.index] = numeral(actor.number or 0), example.sentence(actor)
+            in_proof[actor.operation.index] = numeral(actor.number or 0), example.sentence(actor)
     if report.proof:
         for shown in report.proof.anomaly.transactions:
-            steps[shown.index] = clean(shown.name), f"The proof needs: {'; '.join(shown.words)}."
+            in_proof[shown.index] = clean(shown.name), f"The proof needs: {'; '.join(shown.words)}."
     for operation in operations:
         index = operation.index
         node = clean(called_node(operation))
-        kind, limit = (PROOF, LONG) if index in steps else (OPERATION, SHORT)
-        label, details = steps.get(index, ("", wrong.get(index, "")))
+        kind, limit = (PROOF, LONG) if index in in_proof else (OPERATION, SHORT)
+        label, details = in_proof.get(index, ("", violation_of.get(index, "")))
         text = f"{label} {operation_text(operation, limit)}".lstrip()
         tone = operation.outcome.value
-        if index in wrong:
+        if index in violation_of:
             text = f"{text} ✕ violation"
             tone = "bad"
         yield Event(operation.start, kind, node, text, tone, index, shorten(details, LONG))
@@ -140,7 +141,7 @@ def _of_steps(report: Report) -> Iterator[Event]:
 
 
 def _of_fault(fault: FaultRecord, kind: int) -> Iterator[Event]:
-    """The last event is at the end of the fault's band in the plots."""
+    """Yields the events of a fault. The last one is at the end of its band in the plots."""
     changes = [(fault.began_ns, "begins", fault.took_effect)]
     if fault.healing_ns not in (fault.began_ns, fault.ended_ns):
         changes.append((fault.healing_ns, "begins to heal", fault.healed))
@@ -156,15 +157,17 @@ def _of_fault(fault: FaultRecord, kind: int) -> Iterator[Event]:
 
 
 def _of_cluster(record: RunRecord) -> Iterator[Event]:
+    """Yields the events of the faults, of changes of the leader, and of the end of the test."""
     banded = {fault.id for fault in banded_faults(record)}
     for fault in record.ordinary_faults:
         yield from _of_fault(fault, CLUSTER if fault.id in banded else PART)
     roles: dict[str, tuple[str, int]] = {}
     details = "" if record.traces else "The harness polls the roles, so the change may be earlier."
     for span in record.roles:
-        before = roles.get(span.node, ("", 0))
+        old_role, old_term = roles.get(span.node, ("", 0))
         roles[span.node] = (span.role, span.term)
-        if before != roles[span.node] and "leader" in (before[0], span.role):
+        has_changed = (old_role, old_term) != (span.role, span.term)
+        if has_changed and "leader" in (old_role, span.role):
             role = "leader" if span.role == "leader" else f"no longer leader, but {span.role}"
             text = clean(f"{span.node} is {role}{f' in term {span.term}' if span.term else ''}")
             yield Event(span.start, CLUSTER, clean(span.node), text, details=details)
@@ -173,12 +176,14 @@ def _of_cluster(record: RunRecord) -> Iterator[Event]:
 
 
 def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
+    """Returns an event for each log line, and sentences about the limits of the logs."""
     record = report.record
     events = list[Event]()
     notes = dict[str, list[str]]()
     focus_ns = report.marked_ns or record.duration_ns
     read = record.read_logs(focus_ns) if record.read_logs else {}
-    for node, log in {**{node: NodeLog(end) for node, end in record.logs.items()}, **read}.items():
+    tails = {node: NodeLog(tail) for node, tail in record.logs.items()}
+    for node, log in {**tails, **read}.items():
         lines = ESCAPE.sub("", log.text).split("\n")
         times = logs.line_times(record, node, lines, log.received_ns)
         name = clean(node)
@@ -188,10 +193,10 @@ def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
                 cut = f"… [cut from {len(coloured):,} characters]" if coloured[LONG:] else ""
                 text = clean(coloured[:LONG].rstrip(), keep="\t\x1b") + cut
                 shape = shape_of(text), at // PERIOD_NS
-                level, earlier = alike.get(shape) or (level_of(line[:SHORT]), 0)
-                alike[shape] = level, earlier + 1
-                repeats = earlier >= MOST_ALIKE and abs(at - focus_ns) > NEAR_NS
-                kind = REPEAT if repeats else LOG_WARNING if level else LOG
+                level, earlier_alike = alike.get(shape) or (level_of(line[:SHORT]), 0)
+                alike[shape] = level, earlier_alike + 1
+                is_repeat = earlier_alike >= MOST_ALIKE and abs(at - focus_ns) > NEAR_NS
+                kind = REPEAT if is_repeat else LOG_WARNING if level else LOG
                 tone = "bad" if level > Level.WARNING else "warn" if level else ""
                 events.append(Event(at, kind, name, text, tone, sure=sure))
         for note in logs.notes(record, node, log):

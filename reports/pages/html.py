@@ -159,6 +159,10 @@ def _standing(report: Report) -> list[str]:
 
 
 def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[str, object]:
+    """The template's values for the pictures. A value is false if its picture is missing.
+
+    ``inside`` is the result of :func:`_inside`.
+    """
     record = report.record
     example = report.counterexample
     drawn = example if report.drawn else None
@@ -282,6 +286,7 @@ def _inside(report: Report) -> Anomaly | None:
 
 
 def _caption(report: Report) -> str:
+    """The text below the picture of a counterexample. Empty without a counterexample."""
     example = report.counterexample
     if example is None:
         return ""

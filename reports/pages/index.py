@@ -82,12 +82,12 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
     runs = [_row(it, base, live=live) for it in index.runs]
     brief = index.brief
     suite = brief.suite if brief else None
-    every = suite.failures if suite else ()
-    failures = suites.violations(suite) if suite else []
-    unclear = [failure for failure in every if not suites.is_failure(failure)]
+    all_failures = suite.failures if suite else ()
+    violations = suites.violations(suite) if suite else []
+    unclear = [failure for failure in all_failures if not suites.is_failure(failure)]
     # Runs from before the suite have tested other code, or other accepted findings.
     began = re.sub(r"\W", "", suite.began)[:STAMP] if suite else ""
-    broken = sum(run.word == BROKEN and run.folder.name[:STAMP] > began for run in index.runs)
+    later_broken = sum(run.word == BROKEN and run.folder.name[:STAMP] > began for run in index.runs)
     tone = brief.outcome.tone if brief else "good" if runs else "warn"
     return page(
         "index.html.j2",
@@ -99,14 +99,17 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         answer=ANSWER,
         outages=outages.rows(suite, base) if suite else (),
         shortest=show_ms(SHORTEST_NS),
-        anchor=lambda failure: f"finding-{every.index(failure) + 1}",
+        anchor=lambda failure: f"finding-{all_failures.index(failure) + 1}",
         reduction=reduction,
-        sections={"Findings": [*filter(suites.is_failure, every)], "Without a verdict": unclear},
+        sections={
+            "Findings": [*filter(suites.is_failure, all_failures)],
+            "Without a verdict": unclear,
+        },
         broken=BROKEN,
-        refuted=_refuted(suite, failures) if suite else (),
+        refuted=_refuted(suite, violations) if suite else (),
         suite_running=index.suite_running,
-        headline=_headline(failures, broken, index.runs, brief),
-        tone="bad" if failures or broken else tone,
+        headline=_headline(violations, later_broken, index.runs, brief),
+        tone="bad" if violations or later_broken else tone,
         runs=[it for it in runs if it["word"] != "running"],
         running=[it for it in runs if it["word"] == "running"],
         began=began,
@@ -136,6 +139,7 @@ def _refuted(suite: Suite, failures: Sequence[SuiteFailure]) -> list[Promise]:
 def _headline(
     failures: Sequence[SuiteFailure], broken: int, runs: Sequence[Listed], brief: Brief | None
 ) -> str:
+    """The worst news of the page. ``broken`` counts the runs with a violation after the suite."""
     suite = brief.suite if brief else None
     if suite and failures:
         systems = sorted({it.system for it in failures})
@@ -150,7 +154,8 @@ def _headline(
         return "Some runs could not be made" if brief.suite.conclusive else "Nothing was tested"
     if brief and brief.outcome is RunOutcome.INCONCLUSIVE:
         return "The suite is inconclusive"
-    if suite.accepted if suite else any(run.word == ACCEPTED for run in runs):
+    has_accepted = suite.accepted if suite else any(run.word == ACCEPTED for run in runs)
+    if has_accepted:
         return "No violation found, except accepted findings"
     return "No violation found" if suite or runs else "No runs yet"
 

@@ -92,10 +92,13 @@ def rivals(roles: Sequence[RoleSpan], error_ns: int = 0) -> tuple[SimultaneousLe
     found: list[SimultaneousLeaders] = []
     for start, end in pairwise(edges):
         nodes = tuple(span.node for span in led if span.start <= start and end <= span.end)
-        if len(nodes) > 1:
-            continues = found and (found[-1].end, found[-1].nodes) == (start, nodes)
-            found.append(SimultaneousLeaders(found.pop().start if continues else start, end, nodes))
-    return tuple(it for it in found if it.end - it.start > error_ns)
+        if len(nodes) <= 1:
+            continue
+        if found and (found[-1].end, found[-1].nodes) == (start, nodes):
+            found[-1] = SimultaneousLeaders(found[-1].start, end, nodes)
+        else:
+            found.append(SimultaneousLeaders(start, end, nodes))
+    return tuple(period for period in found if period.end - period.start > error_ns)
 
 
 def marked_rivals(record: RunRecord, roles: Sequence[RoleSpan]) -> tuple[SimultaneousLeaders, ...]:
@@ -113,8 +116,8 @@ def around(record: RunRecord, anomaly: Anomaly, name: str) -> Markup | None:
     first = min(instants)
     last = max(instants)
     margin = max((last - first) // 4, 500 * MILLISECOND)
-    known = min((span.start for span in record.roles), default=0)
-    window = (max(first - margin, min(first, known)), last + margin)
+    first_role_ns = min((span.start for span in record.roles), default=0)
+    window = (max(first - margin, min(first, first_role_ns)), last + margin)
     return draw(record, window, anomaly.at_ns, name, anomaly)
 
 
@@ -157,9 +160,9 @@ def draw(
     if not (roles or faults or disks or away):
         return None
     nodes = record.plan.nodes if record.plan else tuple(dict.fromkeys(s.node for s in roles))
-    stacked = 1 + max((level for _, level in faults), default=-1)
+    level_count = 1 + max((level for _, level in faults), default=-1)
     at_once = marked_rivals(record, roles)
-    top = 24 + max(FLAG * stacked, 24 if disks else 0) + (PITCH if at_once else 0)
+    top = 24 + max(FLAG * level_count, 24 if disks else 0) + (PITCH if at_once else 0)
     frame = Frame(start, max(end, start + 1), top, WIDTH - EDGE - (DISKS if disks else 0))
     bottom = frame.top + PITCH * len(nodes)
     picture = Picture(name, "lanes")
@@ -168,10 +171,10 @@ def draw(
     for number, node in enumerate(nodes):
         y = frame.top + PITCH * number
         picture.text("who", LEFT - 8, y + 5, shorten(node, 8), "end")
-        for left, right in (
-            (frame.at(one.start), frame.at(one.end)) for one in away if one.node == node
-        ):
-            picture.rect("away", left, y - 14, right - left, 28)
+        for absence in away:
+            if absence.node == node:
+                left = frame.at(absence.start)
+                picture.rect("away", left, y - 14, frame.at(absence.end) - left, 28)
         for span in roles:
             if span.node == node:
                 _lane(picture, frame, span, y)
@@ -196,13 +199,13 @@ def levels(faults: Sequence[FaultRecord]) -> tuple[tuple[FaultRecord, int], ...]
 
     Each fault gets the lowest free level. Faults that never began are left out.
     """
-    free: list[float] = []
+    free_from: list[float] = []
     placed = []
     begun = [fault for fault in faults if fault.began_ns is not None]
     for fault in sorted(begun, key=lambda item: item.began_ns or 0):
         began = fault.began_ns or 0
-        level = next((n for n, until in enumerate(free) if until <= began), len(free))
-        free[level : level + 1] = [math.inf if fault.ended_ns is None else fault.ended_ns]
+        level = next((n for n, until in enumerate(free_from) if until <= began), len(free_from))
+        free_from[level : level + 1] = [math.inf if fault.ended_ns is None else fault.ended_ns]
         placed.append((fault, level))
     return tuple(placed)
 
@@ -220,16 +223,19 @@ def _draw_faults(
         y = 8 + FLAG * level
         picture.band(colour, edges, y, bottom - y)
         picture.rect(f"pole {colour}", left, y, max(right - left, 2), 5)
-        beyond = (other.began_ns for other, its in faults[place + 1 :] if its == level)
-        room = frame.at(next(beyond, None) or frame.end) - left
+        later = faults[place + 1 :]
+        next_starts = (other.began_ns for other, other_level in later if other_level == level)
+        room = frame.at(next(next_starts, None) or frame.end) - left
         words = (f"{fault.id} {fault.kind}", *split_words(fault.words))
         for number, text in enumerate(words):
             short = "" if number else fault.id
-            if not fitted(picture, "in", left + 3, y + 18 + 15 * number, room - 6, text, short):
+            is_whole = fitted(picture, "in", left + 3, y + 18 + 15 * number, room - 6, text, short)
+            if not is_whole:
                 break
 
 
 def _lane(picture: Picture, frame: Frame, span: RoleSpan, y: float) -> None:
+    """Draws the bar of one role of a node. An uncertain role has no label."""
     left = frame.at(span.start)
     right = frame.at(span.end)
     width = max(right - left, 2)
@@ -268,11 +274,12 @@ def _label_rivals(picture: Picture, frame: Frame, at_once: Sequence[Simultaneous
     marks = [(frame.at(it.start), frame.at(it.end), it.words) for it in at_once]
     y = frame.top - PITCH + 5
     for place, (left, right, words) in enumerate(marks):
-        wide = text_width(words, 12, bold=True) + 12
-        free = marks[place + 1][0] if place + 1 < len(marks) else frame.right
-        if free - right >= wide:
+        needed = text_width(words, 12, bold=True) + 12
+        next_left = marks[place + 1][0] if place + 1 < len(marks) else frame.right
+        previous_right = marks[place - 1][1] if place else LEFT
+        if next_left - right >= needed:
             picture.text("rivals", right + 6, y, words)
-        elif left - (marks[place - 1][1] if place else LEFT) >= wide:
+        elif left - previous_right >= needed:
             picture.text("rivals", left - 6, y, words, "end")
 
 

@@ -71,15 +71,17 @@ def probability(report: Report, name: str) -> Markup | None:
         picture.add("circle", {"class": "estimate", "cx": x, "cy": place(it.probability), "r": 3})
     for row, rise in enumerate(curve.labelled):
         x = frame.at(rise.trigger)
-        letter = text_width("x", 12)
+        letter_width = text_width("x", 12)
         is_right = frame.right - x >= min(text_width(rise.label, 12) + 6, x - LEFT)
-        words = shorten(rise.label, int(((frame.right - x if is_right else x - LEFT) - 6) / letter))
+        room = frame.right - x if is_right else x - LEFT
+        words = shorten(rise.label, int((room - 6) / letter_width))
         anchor = "start" if is_right else "end"
         picture.text("flag", x + (6 if is_right else -6), 20 + LABEL * row, words, anchor)
     return picture.markup(WIDTH, HEIGHT + 24, curve.title, curve.description)
 
 
 def _copies(report: Report, copies: Copies, name: str) -> Markup:
+    """Plots the number of synced copies of each write, and a line for the majority."""
     frame = _frame(report)
     most = len(copies.nodes)
 
@@ -99,6 +101,7 @@ def _copies(report: Report, copies: Copies, name: str) -> Markup:
 
 
 def _latency(report: Report, figures: Figures, name: str) -> Markup:
+    """Plots the median and the 99th percentile of each bucket, on a logarithmic axis."""
     low, high = (round(math.log10(edge)) for edge in decades(figures))
 
     def place(latency_ns: int) -> float:

@@ -58,8 +58,10 @@ class StepTable:
         before = [row for row in rows if wrong_ns is None or row.scene.began_ns <= wrong_ns]
         near = [row for row in before if story.near and (row.marks or story.is_near(row.place))]
         unknown = State("", "unknown")
-        last = [unknown if wrong_ns is None else states.at(node, wrong_ns) for node in nodes]
-        return cls(rows, near, last)
+        at_violation = [
+            unknown if wrong_ns is None else states.at(node, wrong_ns) for node in nodes
+        ]
+        return cls(rows, near, at_violation)
 
 
 def _moments(report: Report) -> Iterator[tuple[int, str]]:

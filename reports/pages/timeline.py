@@ -87,11 +87,14 @@ def draw(example: Counterexample, name: str, *, context: bool = False) -> Markup
 
 
 def _layout(example: Counterexample, bars: Sequence[ShownOperation]) -> _Layout:
+    """Places the rows and the times of ``bars``. The picture grows if labels need more room."""
     rows = tuple(dict.fromkeys(shown.operation.process for shown in bars))
     instants = example.instants(bars)
-    tail = max(_outside(shown, example) for shown in bars if shown.culprit or shown is bars[-1])
-    tail = min(tail, 520.0)
-    room = WIDTH - EDGE - FIRST - tail
+    right_margin = max(
+        _outside(shown, example) for shown in bars if shown.culprit or shown is bars[-1]
+    )
+    right_margin = min(right_margin, 520.0)
+    room = WIDTH - EDGE - FIRST - right_margin
     last = instants[-1]
     needs: list[Need] = []
     for process in rows:
@@ -101,16 +104,16 @@ def _layout(example: Counterexample, bars: Sequence[ShownOperation]) -> _Layout:
         end = segment.end
         if end is not None and end <= last and segment.start in instants:
             words = segment_words(segment.values, decisive=decisive(segment, example.actors))
-            wide = text_width(shorten(words, 24), 13.5, bold=True) + 10
-            needs.append(Need(segment.start, end, wide))
-    found = scale(instants, needs, start=FIRST, width=room, least=LEAST)
-    width = max(WIDTH, found.places[-1] + tail + EDGE)
+            label_width = text_width(shorten(words, 24), 13.5, bold=True) + 10
+            needs.append(Need(segment.start, end, label_width))
+    axis = scale(instants, needs, start=FIRST, width=room, least=LEAST)
+    width = max(WIDTH, axis.places[-1] + right_margin + EDGE)
     # Room for a line about each fault, and for the text above the bars of the first row.
     top = 55.0 + 19.0 * (len(example.faults) + bool(example.faults_missing))
     bottom = top + PITCH * (len(rows) - 1)
     lane_y = bottom + 39.0 if example.lane else bottom + 8.0
     height = lane_y + (78.0 if example.lane else 62.0)
-    return _Layout(found, rows, top, width, lane_y, height)
+    return _Layout(axis, rows, top, width, lane_y, height)
 
 
 def _label_room(shown: ShownOperation, follower: ShownOperation, example: Counterexample) -> Need:
@@ -143,6 +146,7 @@ def _definitions(name: str) -> str:
 
 
 def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> None:
+    """Draws a band and a line of text for each fault. Bands are cut at the picture's edges."""
     for number, fault in enumerate(example.faults):
         first = layout.scale.instants[0]
         last = layout.scale.instants[-1]
@@ -241,48 +245,49 @@ def _draw_bar(
     if shown.culprit:
         box = {"x": left, "y": y - BAR / 2, "width": width, "height": BAR, "rx": 4.0}
         picture.add("rect", {"fill": f"url(#{picture.name}-hatch)", **box})
-    wide = text_width(words, LABEL_SIZE, bold=True)
+    label_width = text_width(words, LABEL_SIZE, bold=True)
     css = "label" if kind == "op" else f"label {kind}"
-    inside = not shown.culprit and (wide + 16 <= width or item.end is None)
-    x = left + 8 if inside else right + 8
+    is_label_inside = not shown.culprit and (label_width + 16 <= width or item.end is None)
+    x = left + 8 if is_label_inside else right + 8
     anchor = "start"
-    if not inside and x + wide > layout.right + 4:
+    if not is_label_inside and x + label_width > layout.right + 4:
         x = left - 8
         anchor = "end"
-    legal = shown.culprit and bool(example.legal)
-    picture.text(css, x, y - 1 if legal else y + 5, words, anchor)
-    if legal:
+    shows_legal = shown.culprit and bool(example.legal)
+    picture.text(css, x, y - 1 if shows_legal else y + 5, words, anchor)
+    if shows_legal:
         picture.text("legal", x, y + 16, f"legal: {shorten(example.legal, 40)}", anchor)
 
 
 def _draw_lane(picture: Picture, example: Counterexample, layout: _Layout) -> None:
+    """Draws the last row, which has the values that the key could hold at each time."""
     if not example.lane:
         return
     y = layout.lane_y
-    short = len(example.key) <= 4
+    is_short_key = len(example.key) <= 4
     picture.text(
-        "who", EDGE, y + 16, f"{example.key} can hold" if short else shorten(example.key, 13)
+        "who", EDGE, y + 16, f"{example.key} can hold" if is_short_key else shorten(example.key, 13)
     )
-    picture.text("small", EDGE, y + 31, "(in any legal order)" if short else "can hold")
+    picture.text("small", EDGE, y + 31, "(in any legal order)" if is_short_key else "can hold")
     last = layout.scale.instants[-1]
     for segment in example.lane:
         left = layout.scale.at(segment.start)
-        ends = segment.end is not None and segment.end < last
-        right = layout.scale.at(segment.end or 0) if ends else layout.right
-        one = len(segment.values) == 1 and segment.values != LEFT_OUT
-        picture.rect("held one" if one else "held many", left, y, right - left, 30)
+        ends_in_picture = segment.end is not None and segment.end < last
+        right = layout.scale.at(segment.end or 0) if ends_in_picture else layout.right
+        has_one_value = len(segment.values) == 1 and segment.values != LEFT_OUT
+        picture.rect("held one" if has_one_value else "held many", left, y, right - left, 30)
         words = segment_words(segment.values, decisive=decisive(segment, example.actors))
-        fitting = max(1, int((right - left - 6) / (13.5 * 0.62)))
-        picture.text("state", (left + right) / 2, y + 20, shorten(words, fitting), "middle")
+        letters = max(1, int((right - left - 6) / (13.5 * 0.62)))
+        picture.text("state", (left + right) / 2, y + 20, shorten(words, letters), "middle")
 
 
 def _draw_ticks(picture: Picture, example: Counterexample, layout: _Layout) -> None:
     base = layout.lane_y + (52 if example.lane else 30)
-    ends = [-TICK_ROOM, -TICK_ROOM]
+    last_x = [-TICK_ROOM, -TICK_ROOM]
     for at_ns, x in zip(layout.scale.instants, layout.scale.places, strict=True):
         picture.line("tick", x, layout.top - 31, x, base - 14)
         # There are two lines for times. A time that fits on neither is left out.
-        line = next((n for n in (0, 1) if x - ends[n] >= TICK_ROOM), None)
+        line = next((n for n in (0, 1) if x - last_x[n] >= TICK_ROOM), None)
         if line is not None:
             picture.text("time", x, base + 16 * line, instant(at_ns, timed=example.timed), "middle")
-            ends[line] = x
+            last_x[line] = x

@@ -52,6 +52,10 @@ def draw(record: RunRecord, write: FollowedWrite, name: str) -> Markup:
 
 
 def _axis(record: RunRecord, write: FollowedWrite) -> Scale:
+    """The time axis from the call of the write to the wrong answer.
+
+    The acknowledgement, each change of a copy, and the first new leaders get a place on it.
+    """
     first = write.counted.operation.start
     last = end_of(write.culprit)
     times: list[int | None] = [first, write.counted.acknowledged_ns, last]
@@ -93,6 +97,7 @@ def _state(spans: Sequence[RoleSpan], at_ns: int) -> str:
 
 
 def _draw_copies(picture: Picture, axis: Scale, write: FollowedWrite, node: str, y: float) -> None:
+    """Draws the bars of a node's copies, and a cross wherever the node lost its last copy."""
     own = (copy for copy in write.counted.copies if copy.node == node)
     copies = [copy for copy in own if copy.written_ns <= axis.instants[-1]]
     if not copies:
@@ -114,6 +119,7 @@ def _draw_copies(picture: Picture, axis: Scale, write: FollowedWrite, node: str,
 
 
 def _draw_bar(picture: Picture, axis: Scale, copy: Copy, y: float, *, is_synced: bool) -> None:
+    """Draws a copy's time after its sync if ``is_synced``, and else its time before the sync."""
     gone = RIGHT if copy.removed_ns is None else axis.at(copy.removed_ns)
     synced = gone if copy.durable_ns is None else axis.at(copy.durable_ns)
     left, right = (synced, gone) if is_synced else (axis.at(copy.written_ns), synced)
