@@ -124,17 +124,18 @@ def _nodes(progress: Progress) -> list[Text]:
 
 
 def _figures(progress: Progress) -> list[Text]:
+    """The right column of the panel: counts, latencies, the live check, faults and results."""
     counts = progress.counts
     target = progress.plan.spec.rate if progress.plan else 0.0
     wanted = f"  target {target:g}/s" if target else ""
-    first = Text(f"ops  {counts.total():,}  {progress.rate():.0f}/s{wanted}")
-    second = Text(f"ok   {counts[OK]:,}", style="green")
-    second.append(f"   failed {counts[FAIL]:,}", style="yellow")
-    second.append(f"   unknown {counts[INFO]:,}", style="magenta")
+    totals = Text(f"ops  {counts.total():,}  {progress.rate():.0f}/s{wanted}")
+    outcomes = Text(f"ok   {counts[OK]:,}", style="green")
+    outcomes.append(f"   failed {counts[FAIL]:,}", style="yellow")
+    outcomes.append(f"   unknown {counts[INFO]:,}", style="magenta")
     p50 = progress.quantile(0.5)
     p99 = progress.quantile(0.99)
-    third = Text("p50  -" if p50 is None else f"p50  {show_ms(p50)}")
-    third.append("" if p99 is None else f"   p99 {show_ms(p99)}")
+    latencies = Text("p50  -" if p50 is None else f"p50  {show_ms(p50)}")
+    latencies.append("" if p99 is None else f"   p99 {show_ms(p99)}")
     live_check = []
     if progress.so_far is not None and not progress.results:
         style = "" if progress.so_far.verdict is Verdict.VALID else "bold red"
@@ -142,7 +143,7 @@ def _figures(progress: Progress) -> list[Text]:
     faults = [_fault(fault, progress) for fault in _recent(progress)]
     worst = sorted(progress.results, key=lambda it: it.verdict, reverse=True)[:4]
     checks = [Text(shorten(f"{outcome_style(it.word)[0]} {it.checker}", 44)) for it in worst]
-    return [first, second, third, *live_check, *faults, *checks]
+    return [totals, outcomes, latencies, *live_check, *faults, *checks]
 
 
 def _recent(progress: Progress) -> list[FaultRecord]:
@@ -158,7 +159,10 @@ def _fault(fault: FaultRecord, progress: Progress) -> Text:
     if fault.ended_ns is None:
         lasted = progress.at_ns - (fault.began_ns or progress.at_ns)
         return Text(f"{head}  {lasted / 1e9:.1f} s", style="bold yellow")
-    effect = "✓ took effect" if fault.took_effect.holds else "✕ no effect"
-    effect = "▲ only a kill" if fault.only_killed else effect
-    effect = "not checked" if fault.is_unchecked else effect
+    if fault.is_unchecked:
+        effect = "not checked"
+    elif fault.only_killed:
+        effect = "▲ only a kill"
+    else:
+        effect = "✓ took effect" if fault.took_effect.holds else "✕ no effect"
     return Text(f"{head}  {effect}", style="dim" if fault.took_effect.holds else "red")

@@ -77,6 +77,7 @@ def _node(node: NodeOutline, is_trusted: bool) -> Iterator[str]:
 
 
 def _faults(run: RunOutline) -> list[str]:
+    """A table of the faults within the time limit. Faults that are alike share a row."""
     alike = defaultdict[object, list[FaultOutline]](list)
     in_time = [fault for fault in run.faults if fault.at_s <= run.time_limit_s]
     for fault in in_time:
@@ -92,11 +93,12 @@ def _faults(run: RunOutline) -> list[str]:
 
 
 def _row(faults: Sequence[FaultOutline], nodes: int) -> list[str]:
+    """The cells for faults that are alike: their shared values, their number, and their aim."""
     first = faults[0]
     values = [value for value in first.values if all(value in fault.values for fault in faults)]
     sides = [" ".join(side) for side in first.among]
     hits = first.hits
-    if sides[1:]:
+    if len(sides) > 1:
         hits += f", between {' and '.join(sides)}"
     elif len(first.among[0]) < nodes:
         hits += f", among {sides[0]}"

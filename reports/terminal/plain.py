@@ -114,9 +114,12 @@ def fault_line(record: FaultRecord) -> str:
         return f"{head}: FAILED: {record.error}"
     if record.ended_ns is None:
         return f"{head}: began"
-    effect = "took effect" if record.took_effect.holds else "HAD NO EFFECT"
-    effect = "WAS ONLY A KILL" if record.only_killed else effect
-    effect = "not checked" if record.is_unchecked else effect
+    if record.is_unchecked:
+        effect = "not checked"
+    elif record.only_killed:
+        effect = "WAS ONLY A KILL"
+    else:
+        effect = "took effect" if record.took_effect.holds else "HAD NO EFFECT"
     undone = "undone" if record.healed.holds else "NOT UNDONE"
     return f"{head}: {effect} ({record.took_effect.words}), {undone} ({record.healed.words})"
 

@@ -89,10 +89,10 @@ class Progress:
         """Answers per second, over the last five seconds or the last :data:`RECENT` answers."""
         since = self.at_ns - 5 * SECOND
         recent = sum(1 for at_ns in self._answers if at_ns > since)
-        spread = min(5.0, max(self.at_ns / SECOND, 0.2))
+        seconds = min(5.0, max(self.at_ns / SECOND, 0.2))
         if recent == RECENT:
-            spread = max(1, self.at_ns - self._answers[0]) / SECOND
-        return recent / spread
+            seconds = max(1, self.at_ns - self._answers[0]) / SECOND
+        return recent / seconds
 
     def quantile(self, share: float) -> int | None:
         """A quantile of the latencies of recent successful operations, in nanoseconds."""

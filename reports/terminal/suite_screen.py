@@ -58,10 +58,11 @@ class Summary:
         return [*before, *self._failures(HEIGHT - _rows(end)), *self._accepted(), *end]
 
     def _overview(self) -> Iterator[str]:
-        """Its lines are not wrapped, so that each finding has exactly one."""
-        if self._violations:
-            yield from ("", "Findings:")
-        for number, failure in enumerate(self.brief.listed if self._violations else (), 1):
+        """Lists the findings. Only quotations are wrapped, so that each title has one line."""
+        if not self._violations:
+            return
+        yield from ("", "Findings:")
+        for number, failure in enumerate(self.brief.listed, 1):
             yield f"  {number}. {suites.one_line(failure)}"
             if quotation := suites.quotation(failure):
                 yield from self._wrapped(f"     “{quotation}”", 6)
@@ -103,7 +104,7 @@ class Summary:
             yield from self._wrapped(line, 4)
 
     def _coverage(self) -> Iterator[str]:
-        """After a violation, what was not tested is of no use yet, so only the page has it."""
+        """Lists what was covered, and what was not. A violation leaves the latter to the page."""
         if covered := suites.coverage(self.suite):
             yield from ("", "Covered by conclusive runs:")
         for name, text in covered.items():
@@ -130,21 +131,24 @@ class Summary:
     @property
     def _hints(self) -> list[str]:
         """Each hint names what was not tested, and then what it needs. Long lists are cut."""
-        hints = (
-            (clean(hint).partition(": ") for hint in self.suite.covered.hints)
-            if self.suite.covered
-            else ()
-        )
-        return [
-            f"{joined(tuple(what.split(', ')), 'and')}{colon}{need}" for what, colon, need in hints
-        ]
+        if not self.suite.covered:
+            return []
+        hints = []
+        for hint in self.suite.covered.hints:
+            untested, colon, need = clean(hint).partition(": ")
+            hints.append(f"{joined(tuple(untested.split(', ')), 'and')}{colon}{need}")
+        return hints
 
     @property
     def _violations(self) -> list[SuiteFailure]:
         return suites.violations(self.suite)
 
     def _failures(self, room: int) -> list[str]:
-        """The other failures come before the violations, so they are the first to scroll away."""
+        """Describes all failures. The violations get the most detail that fits into ``room`` rows.
+
+        Evidence and reduced runs get additional rows. If even the titles do not fit, the last ones
+        are left out. Other failures come before the violations, so they scroll away first.
+        """
         violations = self._violations
         room += sum(_rows([*one.first.evidence]) for one in violations[:LISTED])
         room += SMALL_RUN_ROWS * sum(bool(suites.small_run(one)) for one in violations)
@@ -163,6 +167,7 @@ class Summary:
         return [*(line for one in others for line in self._failure(one, Detail.ALL)), *lines]
 
     def _failure(self, failure: SuiteFailure, detail: Detail) -> Iterator[str]:
+        """Describes a failure. One with a reduced run names its report at a lower ``detail``."""
         head = f"{outcome_style(failure.word)[0]} {failure.system}  {suites.title(failure)}"
         sentence = suites.headline(failure)
         cause = suites.cause(failure)
@@ -184,16 +189,16 @@ class Summary:
             for name, text in suites.facts(failure, self.suite):
                 yield from self._wrapped(f"  {name:<8} {text}", 11)
         if detail > Detail.TITLE and not suites.small_run(failure):
-            for why in suites.steps(failure):
-                yield from self._wrapped(f"  {why}")
+            for obstacle in suites.steps(failure):
+                yield from self._wrapped(f"  {obstacle}")
         if detail > Detail.TITLE and (outside := suites.outside(failure)):
             yield from self._wrapped(f"  {outside}")
-        has_folder = detail > (Detail.TITLE if suites.small_run(failure) else Detail.CAUSE)
-        if has_folder and (report := suites.report_of(failure.first, self.brief.out)):
+        names_report = detail > (Detail.TITLE if suites.small_run(failure) else Detail.CAUSE)
+        if names_report and (report := suites.report_of(failure.first, self.brief.out)):
             yield f"  {'report':<8} {report}"
 
     def _small_run(self, failure: SuiteFailure, detail: Detail) -> Iterator[str]:
-        """The page has the symptoms and the faults of the original runs."""
+        """Describes a failure by its reduced run. Only the page has the original runs' faults."""
         for text in (suites.headline(failure), *failure.first.evidence):
             yield from self._wrapped(f"  {text}")
         lines = suites.steps(failure, facts=detail > Detail.CAUSE)
