@@ -42,38 +42,47 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
 
     For a run, the first command repeats it.
     """
-    found = _offered(record)
+    commands = _offered(record)
     if record.ending.focus:
-        found = _for_further_finding(record, found)
+        commands = _for_further_finding(record, commands)
+    commands |= _for_new_finding(record)
+    preferred = _preference(record, has_cause=has_cause)
+    best = next((name for name in preferred if name in commands), None)
+    return tuple(replace(command, is_next=name == best) for name, command in commands.items())
+
+
+def _for_new_finding(record: RunRecord) -> dict[str, Command]:
+    """The commands for the first finding that is not accepted, or else for the first such doubt."""
+    ending = record.ending
+    in_focus = (finding for finding in ending.findings if finding is ending.own or not ending.focus)
+    doubts = (doubt for doubt in ending.doubts if doubt.id and not doubt.is_question)
+    new = findings.first_new(in_focus) or findings.first_new(map(doubt_as_finding, doubts))
+    if not record.plan or record.check_options or not new:
+        return {}
+    accept = findings.accept_command(new, findings.out_of(record.folder))
+    found = {"accept": Command(findings.ACCEPT, accept, "Lets later runs pass with this finding.")}
+    if new.witness.folder and ending.own and ending.own.accepted:
+        replay = folder_command("replay", record.folder.resolve() / new.witness.folder)
+        found["crash"] = Command("Repeat the new one", replay, "Repeats the new finding's crash.")
+    return found
+
+
+def _preference(record: RunRecord, *, has_cause: bool) -> list[str]:
+    """The names of the commands that can be the next step, the most helpful one first."""
     plan = record.plan
-    how = record.ending
-    new = findings.first_new(one for one in how.findings if one is how.own or not how.focus)
-    signs = (one for one in how.doubts if one.id and not one.is_question)
-    new = new or findings.first_new(map(doubt_as_finding, signs))
-    if plan and not record.check_options and new:
-        command = findings.accept_command(new, findings.out_of(record.folder))
-        found["accept"] = Command(
-            findings.ACCEPT, command, "Lets later runs pass with this finding."
-        )
-        if new.witness.folder and record.ending.own and record.ending.own.accepted:
-            again = folder_command("replay", record.folder.resolve() / new.witness.folder)
-            found["crash"] = Command(
-                "Repeat the new one", again, "Repeats the new finding's crash."
-            )
-    wanted = ["crash", "setting", "seeds", "more", "shrink", "again", "check"]
-    if plan is not None and plan.shrunk_from:
-        wanted = ["confirm", "explain", "again"]
-    elif plan is not None and plan.simulated and not has_cause:
-        # On real nodes, this command needs many runs, each with a new cluster.
-        wanted.insert(0, "explain")
-    elif _needs_more_time(record):
-        wanted.insert(0, "check")
-    elif record.faults and not any(fault.proven or fault.is_too_late for fault in record.faults):
-        wanted.remove("more")  # In a longer run, the faults would have no effect either.
     if record.ending.is_accepted:
-        wanted = ["seeds", "more"] if record.ending.command_exit_code else ["seeds"]
-    best = next((it for it in wanted if it in found), None)
-    return tuple(replace(it, is_next=name == best) for name, it in found.items())
+        return ["seeds", "more"] if record.ending.command_exit_code else ["seeds"]
+    if plan is not None and plan.shrunk_from:
+        return ["confirm", "explain", "again"]
+    names = ["crash", "setting", "seeds", "more", "shrink", "again", "check"]
+    if plan is not None and plan.simulated and not has_cause:
+        # On real nodes, this command needs many runs, each with a new cluster.
+        return ["explain", *names]
+    if _needs_more_time(record):
+        return ["check", *names]
+    if record.faults and not any(fault.proven or fault.is_too_late for fault in record.faults):
+        names.remove("more")  # In a longer run, the faults would have no effect either.
+    return names
 
 
 def _offered(record: RunRecord) -> dict[str, Command]:
@@ -175,14 +184,19 @@ def _examinations(record: RunRecord, plan: Plan, folder: Path) -> dict[str, Comm
 
 
 def _for_further_finding(record: RunRecord, found: dict[str, Command]) -> dict[str, Command]:
-    """Commands examine the finding in the run's headline, unless another check selects this one."""
-    how = record.ending
-    checks = [one.witness.check for one in how.findings if not one.witness.folder]
-    own = how.own.witness.check if how.own else ""
+    """Adapts the commands to a finding that is not in the headline of its run.
+
+    ``confirm``, ``explain`` and ``shrink`` examine the finding in the headline, so they are
+    removed. ``shrink`` stays if ``--check`` can select this finding, as the only one of its check.
+    """
+    ending = record.ending
+    checks = [finding.witness.check for finding in ending.findings if not finding.witness.folder]
+    own_check = ending.own.witness.check if ending.own else ""
     of_headline = "confirm", "explain", "shrink"
     kept = {name: command for name, command in found.items() if name not in of_headline}
-    if (shrink := found.get("shrink")) and own and checks.count(own) == 1:
-        kept["shrink"] = replace(shrink, text=clean(f"{shrink.text} --check {shlex.quote(own)}"))
+    if (shrink := found.get("shrink")) and own_check and checks.count(own_check) == 1:
+        text = clean(f"{shrink.text} --check {shlex.quote(own_check)}")
+        kept["shrink"] = replace(shrink, text=text)
     return kept
 
 
@@ -196,9 +210,9 @@ def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
     if spec.isolation not in ("", SERIALIZABLE) and _level_allows(record, spec.isolation):
         command = run_command(replace(plan, spec=replace(spec, isolation=SERIALIZABLE)))
         return Command("Ask for serializable", command, "Shows if a stronger level prevents this.")
-    done = (call for call in record.history.operations if call.outcome is Outcome.OK)
-    is_unclear = spec.nemeses and record.ending.outcome is RunOutcome.INCONCLUSIVE
-    if is_unclear and all(only_reads(call.call) for call in done):
+    succeeded = (call for call in record.history.operations if call.outcome is Outcome.OK)
+    is_inconclusive_with_faults = spec.nemeses and record.ending.outcome is RunOutcome.INCONCLUSIVE
+    if is_inconclusive_with_faults and all(only_reads(call.call) for call in succeeded):
         command = run_command(
             replace(plan, spec=replace(spec, nemeses=(), lasting=(), from_all=()))
         )
@@ -207,15 +221,23 @@ def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
 
 
 def _level_allows(record: RunRecord, level: str) -> bool:
-    """Whether the database kept its level, or concurrent calls broke an application's rules."""
+    """Whether the isolation ``level`` may allow the violations of a run.
+
+    If the database kept the level, it does unless data was lost. Otherwise it does only if a run
+    without faults has broken nothing but the application's invariants or its model.
+    """
     broken = [result for result in record.results if result.anomalies]
     kinds = {anomaly.kind for result in broken for anomaly in result.anomalies}
-    if any(one.strength and one.strength.levels.get(level) is Verdict.VALID for one in broken):
+    has_kept_level = any(
+        result.strength and result.strength.levels.get(level) is Verdict.VALID for result in broken
+    )
+    if has_kept_level:
         return all(kind_of(kind).severity is not Severity.LOST for kind in kinds)
     return bool(kinds) and kinds <= {BROKEN_INVARIANT, UNLIKE_THE_MODEL} and not record.faults
 
 
 def _check_again(record: RunRecord, folder: Path) -> Command:
+    """The command that repeats the checks. If they reached a limit, it allows more time."""
     options = {**record.check_options}
     words = "Checks the recorded operations. Starts no cluster."
     if _needs_more_time(record):

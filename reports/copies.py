@@ -39,10 +39,11 @@ def count_words(copies: Copies | None) -> str:
     else:
         fewest = min(len(write.durable) for write in copies.writes.values())
         every = "All " if total > 1 and not copies.uncounted else ""
-        where = f"at least {fewest} of {disks}" if copies.nodes[1:] else "disk"
+        where = f"at least {fewest} of {disks}" if len(copies.nodes) > 1 else "disk"
         words = f"{every}{writes} {'were' if total > 1 else 'was'} on {where}"
         words += ", according to the traces." if copies.source == TRACES else "."
-        if 2 * fewest <= len(copies.nodes):
+        looks_like_minority = 2 * fewest <= len(copies.nodes)
+        if looks_like_minority:
             words += " Each was on a majority of the members of its time."
     if copies.uncounted:
         words += f" The copies of {counted(copies.uncounted, 'more write')} could not be seen."
@@ -60,7 +61,7 @@ class Dot(NamedTuple):
 
 
 def dots(copies: Copies, step_ns: int) -> list[Dot]:
-    """A dot for each write. Of those with equal counts in one step of time, only the first."""
+    """A dot for each write. Writes with equal counts in one ``step_ns`` share the first dot."""
     found: dict[tuple[int, ...], Dot] = {}
     for index, write in copies.writes.items():
         at_ns = write.acknowledged_ns
@@ -89,33 +90,38 @@ class FollowedWrite:
 
     @classmethod
     def of(cls, record: RunRecord, anomaly: Anomaly) -> FollowedWrite | None:
-        """None if the proof has no write whose copies were counted."""
+        """Follows the write of a proof. None if there is no write whose copies were counted."""
         write = write_of(record, anomaly)
         culprit = culprit_of(record, anomaly)
-        if not (write and culprit and (copies := copies_of(record)) and copies.writes):
+        if not (write and culprit):
             return None
-        if not (seen := copies.writes.get(write.index) or copies.doubtful.get(write.index)):
+        copies = copies_of(record)
+        if not (copies and copies.writes):
+            return None
+        seen = copies.writes.get(write.index) or copies.doubtful.get(write.index)
+        if not seen:
             return None
         return cls(
-            name_in(anomaly, write),
-            seen,
-            name_in(anomaly, culprit),
-            culprit,
-            copies.nodes,
-            copies.source == TRACES,
+            name=name_in(anomaly, write),
+            counted=seen,
+            culprit_name=name_in(anomaly, culprit),
+            culprit=culprit,
+            nodes=copies.nodes,
+            is_from_traces=copies.source == TRACES,
         )
 
     @property
     def losses(self) -> list[tuple[int, Copy]]:
         """When nodes lost their last copy, up to the wrong answer."""
         copies = self.counted.copies
-        last = {
-            (copy.removed_ns, copy.node): copy
-            for copy in copies
-            if copy.removed_ns is not None
-            and copy.removed_ns <= end_of(self.culprit)
-            and not any(one.node == copy.node and one.is_written(copy.removed_ns) for one in copies)
-        }
+        last: dict[tuple[int, str], Copy] = {}
+        for copy in copies:
+            removed_ns = copy.removed_ns
+            if removed_ns is None or removed_ns > end_of(self.culprit):
+                continue
+            on_node = (other for other in copies if other.node == copy.node)
+            if not any(other.is_written(removed_ns) for other in on_node):
+                last[removed_ns, copy.node] = copy
         return [(at_ns, last[at_ns, node]) for at_ns, node in sorted(last)]
 
     @property

@@ -80,25 +80,29 @@ class ShownOperation:
     @property
     def words(self) -> str:
         """A short description of the operation: ``write 3``, ``read → 85 elements, 4 missing``."""
-        item = self.operation
+        operation = self.operation
+        call = operation.call
+        result = operation.result
         # More elements do not fit, and a million take long to show.
-        result = item.result[:LABEL] if isinstance(item.result, tuple) else item.result
-        words = replace(item, result=result).words()
-        reads = item.call.value is None
-        is_data = not item.call.function.eventual
-        if is_data and item.outcome is Outcome.OK and isinstance(item.result, tuple):
+        shown_result = result[:LABEL] if isinstance(result, tuple) else result
+        words = replace(operation, result=shown_result).words()
+        has_argument = call.value is not None
+        has_data = not call.function.eventual and operation.outcome is Outcome.OK
+        if has_data and isinstance(result, tuple):
             # The result of a snapshot or a batch says more than its request.
-            if not reads and (item.call.f in ANSWERED or not item.call.function.result):
-                words = f"{item.call.f} {show(item.result)}"
-            if (reads or item.call.function.reads) and len(words) > LABEL:
-                name = item.call.function.method or item.call.f
-                words = f"{name} → {counted(len(item.result), 'element')}"
-        if item.call.function.spread and len(words) > LABEL:
-            words = f"{item.call.f} …"  # Cut-off arguments say less than the step's sentence.
+            if has_argument and (call.f in ANSWERED or not call.function.result):
+                words = f"{call.f} {show(result)}"
+            is_read = not has_argument or call.function.reads
+            if is_read and len(words) > LABEL:
+                name = call.function.method or call.f
+                words = f"{name} → {counted(len(result), 'element')}"
+        if call.function.spread and len(words) > LABEL:
+            words = f"{call.f} …"  # Cut-off arguments say less than the step's sentence.
         missing = f", {self.lacks} missing" if self.lacks else ""
-        failed = " failed" if item.outcome is Outcome.FAIL else ""
-        cut = without_middle if result == item.result else shorten
-        key = f" on {shorten(show(item.call.key), 12)}" if self.keyed else ""
+        failed = " failed" if operation.outcome is Outcome.FAIL else ""
+        has_true_end = shown_result == result
+        cut = without_middle if has_true_end else shorten
+        key = f" on {shorten(show(call.key), 12)}" if self.keyed else ""
         return cut(words, LABEL) + key + missing + failed
 
     @property
@@ -148,6 +152,7 @@ class Counterexample:
 
     def bar(self, actor: ShownOperation) -> tuple[int, int]:
         """The start and the width of an operation's bar on a narrow screen, in percent."""
+        # None is the end of an operation without an answer, so its bar reaches the right edge.
         times = [*self.instants(self.actors), None]
         call = actor.operation
         left, right = (100 * times.index(at) // (len(times) - 1) for at in (call.start, call.end))
@@ -159,12 +164,12 @@ class Counterexample:
         If the operation violates the promise, the sentence also names the answers that would have
         been legal, if they are known.
         """
-        item = actor.operation
-        words = actor.step or f"{item.who.capitalize()}: {actor.words}."
+        operation = actor.operation
+        words = actor.step or f"{operation.who.capitalize()}: {actor.words}."
         if not actor.culprit:
             return words
-        complete = not self.legal or any(known in words for known in LEGAL_WORDS)
-        return f"✕ {words}" if complete else f"{words} ✕ Legal here: {self.legal}."
+        needs_no_addition = not self.legal or any(known in words for known in LEGAL_WORDS)
+        return f"✕ {words}" if needs_no_addition else f"{words} ✕ Legal here: {self.legal}."
 
 
 def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | None:
@@ -279,8 +284,13 @@ def decisive(segment: LaneSegment, actors: tuple[ShownOperation, ...]) -> bool:
     A segment is a period with the values that the key could hold. If the result is true, only these
     values were legal answers to the operation.
     """
-    ends = (it.operation.end for it in actors if it.culprit and it.operation.start >= segment.start)
-    return any(segment.end is None or (end is not None and end <= segment.end) for end in ends)
+    for actor in actors:
+        call = actor.operation
+        if not actor.culprit or call.start < segment.start:
+            continue
+        if segment.end is None or (call.end is not None and call.end <= segment.end):
+            return True
+    return False
 
 
 def _context(record: RunRecord, anomaly: Anomaly, start: int, end: int) -> Sequence[Operation]:
@@ -292,13 +302,20 @@ def _context(record: RunRecord, anomaly: Anomaly, start: int, end: int) -> Seque
 
 
 def _clip(lane: tuple[LaneSegment, ...], start: int, end: int) -> tuple[LaneSegment, ...]:
-    """The lane within a period, without long lists. It is empty if no list remains."""
+    """Cuts a lane to a period, and replaces long lists of values with :data:`LEFT_OUT`.
+
+    Neighbours that are both left out become one segment. If all are, the result is empty.
+    """
     shown: list[LaneSegment] = []
-    for item in lane:
-        if item.start <= end and (item.end is None or item.end > start):
-            values = tuple(sorted(item.values, key=natural_order))
-            values = LEFT_OUT if len(values) > MOST_VALUES else values
-            continues = shown and shown[-1].values == values == LEFT_OUT
-            since = shown.pop().start if continues else max(item.start, start)
-            shown.append(LaneSegment(since, item.end, values))
-    return tuple(shown) if any(item.values != LEFT_OUT for item in shown) else ()
+    for segment in lane:
+        is_in_period = segment.start <= end and (segment.end is None or segment.end > start)
+        if not is_in_period:
+            continue
+        values = tuple(sorted(segment.values, key=natural_order))
+        if len(values) > MOST_VALUES:
+            values = LEFT_OUT
+        if shown and shown[-1].values == values == LEFT_OUT:
+            shown[-1] = LaneSegment(shown[-1].start, segment.end, values)
+        else:
+            shown.append(LaneSegment(max(segment.start, start), segment.end, values))
+    return tuple(shown) if any(segment.values != LEFT_OUT for segment in shown) else ()

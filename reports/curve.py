@@ -21,6 +21,7 @@ MOST_EVENTS = 6
 """The maximum number of events of a jump in the list."""
 LONGEST = 1000
 """The maximum length of the sentence and of the method, in characters."""
+_NANOSECOND_DIGITS = 9
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,11 +73,11 @@ class Curve:
         points = sorted((it for it in explanation.estimates if it.runs), key=lambda it: it.at_ns)
         jumps = [it for it in explanation.jumps if it.before.runs and it.after.runs]
         plan = record.plan
-        is_real = plan is not None and not (plan.simulated or plan.runtime == VM)
-        starts = [it.asked_ns for it in record.faults if is_real]
+        has_real_nodes = plan is not None and not (plan.simulated or plan.runtime == VM)
+        fault_starts = [fault.asked_ns for fault in record.faults] if has_real_nodes else []
         digits = _digits(points)
         rises = tuple(
-            _rise(jump, f"Jump {number}" if len(jumps) > 1 else "Jump", starts)
+            _rise(jump, f"Jump {number}" if len(jumps) > 1 else "Jump", fault_starts)
             for number, jump in enumerate(jumps, 1)
         )
         rows = tuple(
@@ -93,9 +94,11 @@ class Curve:
         sentence = explanation.sentence
         if explanation.kind != headline.kind:
             sentence += f" This was measured for another violation of the run: {kind}."
-        held = [_held(one, other.at_ns, starts) for one, other in pairwise(points)]
-        if is_real and points:
-            held.append(_held(points[-1], inf, [*starts, headline.at_ns or 0]))
+        held = [
+            _held(point, following.at_ns, fault_starts) for point, following in pairwise(points)
+        ]
+        if has_real_nodes and points:
+            held.append(_held(points[-1], inf, [*fault_starts, headline.at_ns or 0]))
         return cls(
             title=f"Probability of the violation ({kind})",
             sentence=shorten(sentence, LONGEST),
@@ -132,6 +135,7 @@ def _held(point: Estimate, until_ns: float, starts: Sequence[int]) -> Estimate:
 
 
 def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
+    """Describes a jump. If any ``starts`` of faults are within it, it begins at the first one."""
     start = _held(jump.before, jump.after.at_ns, starts).at_ns
     end = jump.after.at_ns
     before = percent(jump.before.probability)
@@ -140,8 +144,10 @@ def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
     is_narrow = end - start <= NARROW_NS
     when = f"At {instant(at_ns)}" if is_narrow else f"Between {instant(start)} and {instant(end)}"
     # A measurement is never certain, and rounding must not raise the confidence.
-    sure = min(int(1000 * jump.confidence + 1e-9), 999) / 10
-    sentence = f"{when}, the probability rose from {before} to {after} (confidence {sure:g}%)."
+    confidence = min(int(1000 * jump.confidence + 1e-9), 999) / 10
+    sentence = (
+        f"{when}, the probability rose from {before} to {after} (confidence {confidence:g}%)."
+    )
     if jump.during:
         sentence += shorten(f" Active faults: {', '.join(jump.during)}.")
     events = [f"{instant(it.at_ns)}: {shorten(it.words)}" for it in jump.events[:MOST_EVENTS]]
@@ -149,17 +155,27 @@ def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
         events.append(f"and {count(len(jump.events) - MOST_EVENTS)} more")
     if is_narrow and len(events) > 1:
         events[0] += " (the likeliest trigger)"
-    colon = ": " if is_narrow else ". In this period, "
-    trigger = f"{colon}{shorten(jump.events[0].words)}" if jump.events else ""
+    separator = ": " if is_narrow else ". In this period, "
+    trigger = f"{separator}{shorten(jump.events[0].words)}" if jump.events else ""
     label = clean(f"{name}, {before} → {after}{trigger}")
-    return Rise(name, start, end, at_ns, label, sentence, tuple(events))
+    return Rise(
+        name=name,
+        start=start,
+        end=end,
+        trigger=at_ns,
+        label=label,
+        sentence=sentence,
+        events=tuple(events),
+    )
 
 
 def _digits(points: Sequence[Estimate]) -> int:
     """The number of decimals with which all moments look different. It is at least three."""
     moments = {it.at_ns for it in points}
-    enough = (n for n in range(3, 9) if len({_time(it, n) for it in moments}) == len(moments))
-    return next(enough, 9)
+    for digits in range(3, _NANOSECOND_DIGITS):
+        if len({_time(at_ns, digits) for at_ns in moments}) == len(moments):
+            return digits
+    return _NANOSECOND_DIGITS
 
 
 def _time(at_ns: int, digits: int) -> str:

@@ -69,11 +69,16 @@ class Evidence(NamedTuple):
 
 
 def evidence_of(record: RunRecord, anomaly: Anomaly, harm: Harm | None = None) -> Evidence:
-    """``harm`` is that of the violation's finding. Traces and searches have their own accounts."""
+    """Collects the facts about a violation. ``harm`` is the harm of the violation's finding.
+
+    Violations in traces, transactions and searches of crash states have their own accounts, so they
+    get only the option. So do those in a recorded history.
+    """
     option = _option(record, anomaly, harm)
     if not record.plan or anomaly.moments or anomaly.transactions or record.plan.searches_crashes:
         return Evidence(option=option)
-    if read := culprit_of(record, anomaly) if anomaly.kind not in STALLS else None:
+    read = None if anomaly.kind in STALLS else culprit_of(record, anomaly)
+    if read:
         refused = (call for call in named_by(record, anomaly) if call.outcome is Outcome.FAIL)
         write = write_of(record, anomaly) or next((it for it in refused if it != read), None)
         since_ns = write.start if write else read.start
@@ -92,19 +97,23 @@ def evidence_of(record: RunRecord, anomaly: Anomaly, harm: Harm | None = None) -
 
 
 def _of_answer(record: RunRecord, read: Operation, write: Operation | None) -> str:
+    """Says which node gave the wrong answer, which one got the ``write``, and their faults.
+
+    Empty if there is only one node, or if the node of the answer is unknown.
+    """
     assert record.plan
     if not read.node or len(record.plan.nodes) < 2:
         return ""
     words = circumstances(record, read)[0]
     if not (write and write.node):
         return words + _before(record, read.node, end_of(read))
-    name = without_middle(write.words(), LONGEST_CALL)
+    write_words = without_middle(write.words(), LONGEST_CALL)
     role = role_at(record, write.node, write.start)
     at_ns = end_of(write)
     leader = "the leader " if role and role.role == "leader" else ""
-    did = "acknowledged" if write.outcome is Outcome.OK else "refused"
+    verb = "acknowledged" if write.outcome is Outcome.OK else "refused"
     is_cut_off = cut_off_since(record, write.node, at_ns) is not None
-    words += f" “{name}” had been {did} by {leader}{write.node}"
+    words += f" “{write_words}” had been {verb} by {leader}{write.node}"
     words += ", which was cut off" if is_cut_off else ""
     words += f", with “{_error(write.error)}”." if write.error else "."
     nodes = dict.fromkeys((read.node, write.node))
@@ -132,18 +141,22 @@ def _last_change(record: RunRecord, at_ns: int) -> str:
 
 
 def _restart(record: RunRecord, spans: Sequence[EffectSpan]) -> tuple[int, str]:
-    """When the last of these times without a server ended, and a clause about it."""
+    """The time of the last restart, and a clause about it. In ``spans``, servers were down."""
     last = max(spans, key=lambda span: span.end_ns or 0)
     end_ns = last.end_ns or 0
     together = (span for span in spans if span.overlaps(last.start_ns, end_ns) or span is last)
     nodes = sorted({node for span in together for node in span.nodes})
-    if nodes[1:]:
+    if len(nodes) > 1:
         return end_ns, f"the last of {joined(nodes, 'and')} was restarted"
     has_led = any(span.node in nodes for span in leaders_at(record, last.start_ns - 1))
     return end_ns, f"{'the former leader ' if has_led else ''}{nodes[0]} was restarted"
 
 
 def _of_service(record: RunRecord, anomaly: Anomaly, node: str | None, at_ns: int) -> str:
+    """Describes a loss of service: the exit of ``node``, its outage, or an outage of all nodes.
+
+    Empty for other violations, and if there is only one node.
+    """
     assert record.plan
     if len(record.plan.nodes) < 2 or Harm.of(anomaly.kind) is not Harm.NO_SERVICE:
         return ""
@@ -153,13 +166,15 @@ def _of_service(record: RunRecord, anomaly: Anomaly, node: str | None, at_ns: in
         who = _who(record, node, last.start) if last else node
         return f"{who} exited {show_ms(at_ns)} into the run.{_before(record, node, at_ns)}"
     leaders = tuple(sorted({span.node for span in leaders_at(record, at_ns - 1)}))
-    led = ""
+    leadership = ""
     if any(span.role == "leader" for span in record.roles):
-        led = f"During the outage, {joined(leaders, 'and') or 'no node'} claimed to be the leader."
+        leadership = (
+            f"During the outage, {joined(leaders, 'and') or 'no node'} claimed to be the leader."
+        )
     if not node or len(anomaly.nodes) == len(record.plan.nodes):
-        return f"{led}{_refusal(record, None, at_ns)}".strip()
-    served = f"{node} served no {anomaly.unserved or 'call'}.{_refusal(record, node, at_ns)}"
-    return f"{served}{_before(record, node, at_ns)} {led}".strip()
+        return f"{leadership}{_refusal(record, None, at_ns)}".strip()
+    unserved = f"{node} served no {anomaly.unserved or 'call'}.{_refusal(record, node, at_ns)}"
+    return f"{unserved}{_before(record, node, at_ns)} {leadership}".strip()
 
 
 def _refusal(record: RunRecord, node: str | None, at_ns: int) -> str:
@@ -206,8 +221,9 @@ def _events(record: RunRecord, node: str, since_ns: int, until_ns: int) -> str:
     for cut in isolations(record.faults, record.plan.nodes):
         if cut.node == node and since_ns < cut.until <= until_ns:
             by_time.setdefault(cut.since, "was cut off")
-    told = [words for words, _ in groupby(by_time[at_ns] for at_ns in sorted(by_time))]
-    return f"{node} {', then '.join(told[-MOST_EVENTS:])}" if told else ""
+    in_order = (by_time[at_ns] for at_ns in sorted(by_time))
+    without_repeats = [words for words, _ in groupby(in_order)]
+    return f"{node} {', then '.join(without_repeats[-MOST_EVENTS:])}" if without_repeats else ""
 
 
 def _spans(
@@ -217,23 +233,28 @@ def _spans(
 
 
 def _file(record: RunRecord, anomaly: Anomaly, node: str, since_ns: int, until_ns: int) -> str:
-    """The file that the server's message names, or else the last one that a fault has broken."""
+    """A sentence about what faults did to the files of a node in a period. May be empty.
+
+    It prefers a broken file that the server's message names. Next come the last damage to the disk,
+    the last broken file, and the last changes that a power loss undid.
+    """
     spans = _spans(record, node, Effect.POWER_LOST, *DATA_LOSS)
     harms = [(fault, span) for fault, span in spans if since_ns <= span.start_ns <= until_ns]
-    broken = [(fault, span, *file) for fault, span in harms for file in reversed(span.broken)]
-    named = [one for one in broken if names_file(anomaly.detail, one[2])]
+    broken = [(fault, path, how) for fault, span in harms for path, how in reversed(span.broken)]
+    named = [(fault, path, how) for fault, path, how in broken if names_file(anomaly.detail, path)]
     damages = [(fault, span) for fault, span in harms if span.kind in DATA_LOSS and span.detail]
     if damages and not named:
         fault, span = damages[-1]
         return shorten(f"{node} got damage ({short_name(fault)}): {span.detail}.")
     if not broken:
         losses = [(fault, span) for fault, span in harms if span.detail]
-        for fault, span in losses[-1:]:
-            return shorten(
-                f"The power loss of {node} ({short_name(fault)}) undid {undone_words(span)}."
-            )
-        return ""
-    fault, _, path, how = (named or broken)[-1]
+        if not losses:
+            return ""
+        fault, span = losses[-1]
+        return shorten(
+            f"The power loss of {node} ({short_name(fault)}) undid {undone_words(span)}."
+        )
+    fault, path, how = (named or broken)[-1]
     name = without_middle(path, LONGEST_PATH)
     copy = f"nodes/{node}/{damaged_name(path)}"
     words = f"After the power loss of {node} ({short_name(fault)}), its file {name} was {how}."
@@ -259,9 +280,8 @@ def _option(record: RunRecord, anomaly: Anomaly, harm: Harm | None) -> str:
 
     for fault in record.faults:
         for span in fault.spans(Effect.FIRST_START_LOST, node=node):
-            if span.start_ns <= (anomaly.at_ns or inf) and not has_started_since(
-                span.end_ns or inf
-            ):
+            is_before_violation = span.start_ns <= (anomaly.at_ns or inf)
+            if is_before_violation and not has_started_since(span.end_ns or inf):
                 return (
                     f"{span.nodes[0]} had not synced {span.detail} since its first start. {advice}"
                 )

@@ -23,6 +23,8 @@ SLOWEST = 3_000
 BUCKETS = 600
 NEAR_NS = SECOND
 OUTCOMES = (Outcome.OK, Outcome.FAIL, Outcome.INFO)
+_OK = OUTCOMES.index(Outcome.OK)
+_INFO = OUTCOMES.index(Outcome.INFO)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,18 +88,18 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
     for item in operations:
         # Without an answer, an operation counts when it was called.
         answered_ns = None if item.outcome is Outcome.INFO else item.end
-        kind = 2 if answered_ns is None else OUTCOMES.index(item.outcome)
+        kind = _INFO if answered_ns is None else OUTCOMES.index(item.outcome)
         place = min((item.start if answered_ns is None else answered_ns) // width, len(counts) - 1)
-        counts[place][0 if is_mismatch(item) else kind] += 1
-        if kind == 0 and answered_ns is not None:
+        counts[place][_OK if is_mismatch(item) else kind] += 1
+        if kind == _OK and answered_ns is not None:
             latencies[min(item.start // width, len(counts) - 1)].append(answered_ns - item.start)
     buckets = []
-    for number, (kinds, taken) in enumerate(zip(counts, latencies, strict=True)):
-        taken.sort()
-        quantiles = [quantile(taken, share) for share in (0.5, 0.99)]
+    for number, ((ok, fail, info), in_bucket) in enumerate(zip(counts, latencies, strict=True)):
+        in_bucket.sort()
+        quantiles = [quantile(in_bucket, share) for share in (0.5, 0.99)]
         until = end if number + 1 == len(counts) else (number + 1) * width
-        buckets.append(Bucket(number * width, until, (kinds[0], kinds[1], kinds[2]), *quantiles))
-    every = sorted(it for taken in latencies for it in taken)
+        buckets.append(Bucket(number * width, until, (ok, fail, info), *quantiles))
+    all_latencies = sorted(latency for in_bucket in latencies for latency in in_bucket)
     succeeded = (item for item in operations if item.outcome is Outcome.OK)
     waits = sorted(wait for item in succeeded for wait in responses(record.plan, item))
     return Figures(
@@ -105,10 +107,10 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         buckets=tuple(buckets),
         rows=_kept(record, at_ns, marked),
         total=len(operations),
-        median=quantile(every, 0.5),
-        p99=quantile(every, 0.99),
-        slowest=every[-1] if every else None,
-        quickest=every[0] if every else None,
+        median=quantile(all_latencies, 0.5),
+        p99=quantile(all_latencies, 0.99),
+        slowest=all_latencies[-1] if all_latencies else None,
+        quickest=all_latencies[0] if all_latencies else None,
         p99_with_missed=quantile(waits, 0.99) or 0,
     )
 
@@ -142,6 +144,11 @@ def quantile(ordered: Sequence[int], share: float) -> int | None:
 
 
 def _kept(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Sequence[Operation]:
+    """Selects the operations that get a dot and a row, in their order.
+
+    Above :data:`RAW_LIMIT`, these are the ``marked`` ones, the slowest ones, and those near the
+    violation at ``at_ns`` or near the start or end of a fault.
+    """
     operations = record.history.operations
     if len(operations) <= RAW_LIMIT:
         return operations

@@ -96,22 +96,25 @@ def details(
     record = report.record
     room = rows - height(verdict(report.record))
     evidence = record.extras.attempt("summary", lambda: _evidence(report), [])
-    files, last = _next_steps(report, path)
+    file_rows, last_rows = _next_steps(report, path)
     if link:
         folder = clean(path_words(record.folder))
         short = clean(path_words(link))
-        files, last = (
-            [(label, text.replace(folder, short)) for label, text in some] for some in (files, last)
+        file_rows, last_rows = (
+            [(label, text.replace(folder, short)) for label, text in group]
+            for group in (file_rows, last_rows)
         )
     missing = " ".join(record.not_shown)
     note = wrapped(missing and f"The verdict stands. {missing}")
-    whole = *_findings(report), *fit(evidence), *columns([*files, *last]), *note
+    whole = *_findings(report), *fit(evidence), *columns([*file_rows, *last_rows]), *note
     if height(whole) <= room:
         return whole
-    if not (report.anomaly and REPORT in dict(last)):  # Nothing else has the evidence.
-        how = record.ending
-        return *whole, title_line(how.shown_word, how.command_exit_code, note=", as shown above")
-    end = *columns([(MORE if label == REPORT else label, text) for label, text in last]), *note
+    page_has_evidence = report.anomaly and REPORT in dict(last_rows)
+    if not page_has_evidence:
+        ending = record.ending
+        title = title_line(ending.shown_word, ending.command_exit_code, note=", as shown above")
+        return *whole, title
+    end = *columns([(MORE if label == REPORT else label, text) for label, text in last_rows]), *note
     found = _findings(report, room - height(end))
     return *found, *fit(evidence, room - height((*found, *end))), *end
 
@@ -120,7 +123,8 @@ def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
     """Each finding with its cause. They share ``room`` lines, and the longest ones are cut."""
     small = report.reduction if report.has_small_run else None
     texts = [*filter(None, (*report.evidence, reduction.cause_line(small) if small else ""))]
-    texts += [f"{report.cause_label}: {report.short_cause}"] if report.causes else []
+    if report.causes:
+        texts.append(f"{report.cause_label}: {report.short_cause}")
     texts += [note for note in report.notes if note == UNCLEAR]
     if report.not_accepted:  # The accepted cause would only distract.
         texts = []
@@ -131,16 +135,19 @@ def _findings(report: Report, room: int = sys.maxsize) -> list[str]:
     texts += report.absent
     shown = texts if len(texts) <= room else texts[: max(1, room - 1)]
     hidden = len(texts) - len(shown)
-    rest = wrapped(f"The report has {counted(hidden, 'more finding')}.") if hidden else []
-    sizes = [len(wrapped(text)) for text in shown]
-    while sum(sizes) + len(rest) > room and max(sizes, default=0) > 1:
-        sizes[sizes.index(max(sizes))] -= 1
-    cut = (wrapped(text, most=size) for text, size in zip(shown, sizes, strict=True))
-    return [*chain(*cut), *rest]
+    hidden_note = wrapped(f"The report has {counted(hidden, 'more finding')}.") if hidden else []
+    line_counts = [len(wrapped(text)) for text in shown]
+    while sum(line_counts) + len(hidden_note) > room and max(line_counts, default=0) > 1:
+        line_counts[line_counts.index(max(line_counts))] -= 1
+    cut = (wrapped(text, most=size) for text, size in zip(shown, line_counts, strict=True))
+    return [*chain(*cut), *hidden_note]
 
 
 def _take_over(report: Report) -> list[str]:
-    """Fresh clients lack the objects of the old ones, which can look like wrong data."""
+    """Warns if fresh clients took over in a run with a violation.
+
+    They lack the objects of the old clients, which can look like wrong data.
+    """
     others = (result for result in report.record.results if result is not report.failed_check)
     return [
         f"Fresh clients took over {show_ms(at_ns)} into the run. Check that your client finds its "
@@ -151,6 +158,7 @@ def _take_over(report: Report) -> list[str]:
 
 
 def _evidence(report: Report) -> list[Part]:
+    """The parts below the findings, in the order of printing. Their ranks decide what is cut."""
     record = report.record
     causes = (words for words in report.causes if words not in report.short_cause)
     notes = (words for words in report.notes if words not in report.headline and words != UNCLEAR)
@@ -195,6 +203,7 @@ def _violation(report: Report) -> list[str]:
 
 
 def _places_in_file(report: Report) -> list[str]:
+    """Says where the operations of the proof are in a recorded history. Empty for a run."""
     record = report.record
     example = report.counterexample
     out = list[str]()
@@ -211,7 +220,10 @@ def _places_in_file(report: Report) -> list[str]:
 
 
 def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]]:
-    """The rows that belong to the evidence, and the last ones. The page has all commands."""
+    """Returns two lists of rows with paths and commands.
+
+    The first belongs to the evidence, and a small screen leaves it out. The second ends the output.
+    """
     record = report.record
     best = report.next_step
     files = list[Row]()
@@ -224,17 +236,21 @@ def _next_steps(report: Report, path: Path | None) -> tuple[list[Row], list[Row]
         if (page := record.folder / findings.file_in_run(finding, REPORT_FILE)).is_file():
             files.append((f"Report of {clean(finding.id)}", clean(path_words(page))))
     # A CI log may be all that is left of a run.
-    for again in report.commands[: 1 if record.plan else 0]:
-        files += [] if best and best.text.startswith(again.text) else [(again.label, again.text)]
+    if record.plan and report.commands:
+        again = report.commands[0]
+        is_in_next_step = best and best.text.startswith(again.text)
+        if not is_in_next_step:
+            files.append((again.label, again.text))
     path = path or report_path(record)
     last = [] if path is None else [(REPORT, clean(path_words(path)))]
     if path is not None and record.folder.is_dir() and not path.exists():
         last = [("Write the report", folder_command("report", record.folder))]
-    label = findings.accept_label(
-        sum(not one.accepted for one in record.ending.findings) or len(record.ending.open_doubts)
-    )
+    new_findings = sum(not finding.accepted for finding in record.ending.findings)
+    label = findings.accept_label(new_findings or len(record.ending.open_doubts))
     accept = [(label, one.text) for one in report.commands if one.label == findings.ACCEPT]
-    return files, accept + last + ([(f"Next: {best.label}", best.text)] if best else [])
+    if best:
+        last.append((f"Next: {best.label}", best.text))
+    return files, accept + last
 
 
 def _settings(report: Report) -> list[str]:
@@ -302,21 +318,25 @@ def _checks(report: Report) -> list[str]:
     Each check that failed or is undecided has a sentence. The checks that passed are only listed.
     """
     out: list[str] = []
-    of_levels = report.isolation and report.isolation.result.reason
+    level_reason = report.isolation and report.isolation.result.reason
     passed = list[str]()
     idle = list[str]()
     for result in report.record.results:
         if result.verdict is Verdict.VALID:
             (idle if result.word == IDLE else passed).append(result.checker)
         elif result is not report.failed_check:
-            found = main_sentence(result)
-            words = f"{outcome_style(result.verdict.value)[0]} {result.checker}: {found}"
-            shown = found[1:].rstrip(".") in report.headline or (
-                report.level_line and found == of_levels
-            )
-            out += [] if shown else wrapped(shorten(words))
-    out += wrapped(f"✓ {', '.join(passed)}") if passed else []
-    return out + (wrapped(f"– nothing to judge: {', '.join(idle)}") if idle else [])
+            sentence = main_sentence(result)
+            # The headline may have the first letter in another case.
+            is_in_headline = sentence[1:].rstrip(".") in report.headline
+            is_shown = is_in_headline or (report.level_line and sentence == level_reason)
+            if not is_shown:
+                mark = outcome_style(result.verdict.value)[0]
+                out += wrapped(shorten(f"{mark} {result.checker}: {sentence}"))
+    if passed:
+        out += wrapped(f"✓ {', '.join(passed)}")
+    if idle:
+        out += wrapped(f"– nothing to judge: {', '.join(idle)}")
+    return out
 
 
 def _logs(report: Report) -> list[str]:
@@ -359,8 +379,9 @@ def _picture(example: Counterexample) -> list[str]:
     steps = sentences(example)
     lines = [*picture.lines, ""] if picture.lines else []
     # The last sentences are the important ones: the violation, and what happened just before it.
-    # Of an application's own calls, any may be decisive.
-    most = MOST_STEPS * (2 if example.actors[0].operation.call.function.method else 1)
+    # An application gets more of them, because any of its own calls may be decisive.
+    is_application = example.actors[0].operation.call.function.method
+    most = 2 * MOST_STEPS if is_application else MOST_STEPS
     for words in steps[-most:]:
         lines += wrapped(words)
     if len(steps) > most:

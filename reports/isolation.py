@@ -229,17 +229,24 @@ def isolation_of(record: RunRecord) -> Isolation | None:
 
 
 def _of_own_finding(record: RunRecord, result: CheckResult) -> list[Anomaly] | None:
-    """The examples, without those of other findings. None if the check shows only such findings."""
-    how = record.ending
-    own = leading_violation(how.own, record.results)
-    if not (how.beside and own):
+    """Selects the :func:`examples` for the page of one finding, with its own violation first.
+
+    Kinds that belong to other findings are left out. Returns None if the finding comes from another
+    check, and ``result`` has such kinds.
+    """
+    ending = record.ending
+    own = leading_violation(ending.own, record.results)
+    if not (ending.beside and own):
         return examples(result)
-    others = (one for one in how.findings if one is not how.own and not one.witness.folder)
-    taken = {seen.kind for one in others for seen in one.sightings}
-    if own[0] is not result and any(anomaly.kind in taken for anomaly in result.anomalies):
+    own_check, own_anomaly = own
+    others = (one for one in ending.findings if one is not ending.own and not one.witness.folder)
+    other_kinds = {seen.kind for finding in others for seen in finding.sightings}
+    is_own_check = own_check is result
+    if not is_own_check and any(anomaly.kind in other_kinds for anomaly in result.anomalies):
         return None
-    first = [own[1]] if own[0] is result and own[1].transactions else []
-    return first + [one for one in examples(result) if one.kind not in (*taken, own[1].kind)]
+    first = [own_anomaly] if is_own_check and own_anomaly.transactions else []
+    left_out = {*other_kinds, own_anomaly.kind}
+    return first + [example for example in examples(result) if example.kind not in left_out]
 
 
 def examples(result: CheckResult) -> list[Anomaly]:
@@ -289,16 +296,23 @@ def places(dependency: Dependency, transactions: Sequence[ShownTransaction]) -> 
         return END, BEGIN
 
     def having(index: int, access: str) -> list[int]:
+        """The places at which a transaction reads (``r``) or writes (``w``) the key."""
+        reads = access == "r"
         own = [*enumerate(steps.get(index, ()))]
-        on_key = [n for n, it in own if it[1] == key and is_read(it) == (access == "r")]
-        selects = [n for n, it in own if it[0] == SELECT and access == "r"]
+        on_key = [place for place, step in own if step[1] == key and is_read(step) == reads]
+        selects = [place for place, step in own if step[0] == SELECT and reads]
         return (selects or on_key) if "predicate" in dependency.kind else (on_key or selects)
 
-    before = having(dependency.before, kind[0])
-    after = having(dependency.after, kind[1])
+    before = having(dependency.before, access=kind[0])
+    after = having(dependency.after, access=kind[1])
     # Others see the last write of a transaction, and its last read sees the most.
-    first = before[0 if kind == "rw" else -1] if before else END
-    return first, after[-1 if kind == "wr" else 0] if after else BEGIN
+    source = END
+    if before:
+        source = before[0] if kind == "rw" else before[-1]
+    target = BEGIN
+    if after:
+        target = after[-1] if kind == "wr" else after[0]
+    return source, target
 
 
 def is_read(step: Step) -> bool:

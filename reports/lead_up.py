@@ -20,7 +20,10 @@ MOST_STEPS = 3
 
 
 def lead_up(report: Report) -> list[str]:
-    """Empty unless a walk has a violation. Without a write in the proof, it has the last steps."""
+    """Describes the steps from the write of a proof to the violation. Empty except for a walk.
+
+    If no write of the proof ended before the violation, it describes the last steps.
+    """
     story = report.story
     wrong_ns = report.violation_ns
     if not (story and story.near and report.anomaly) or wrong_ns is None:
@@ -40,6 +43,10 @@ def lead_up(report: Report) -> list[str]:
 
 
 def _acknowledgement(record: RunRecord, write: Operation, story: Story, place: int | None) -> str:
+    """Says when a write was acknowledged, and which nodes led or were away at that time.
+
+    ``place`` is that of the step at this time. It is None outside the walk.
+    """
     states = NodeStates(record)
     at_ns = end_of(write)
     clauses = []
@@ -56,12 +63,12 @@ def _acknowledgement(record: RunRecord, write: Operation, story: Story, place: i
 
 
 def _later_steps(report: Report, story: Story, places: Sequence[int]) -> Iterator[str]:
-    """Of many steps, only the last one and that in which a node first lost the write."""
+    """Describes the steps. Of many, it keeps the last one and the first loss of the write."""
     losses = report.followed.losses if report.followed else ()
-    of_loss = [story.place_at(at_ns) for at_ns, _ in losses[:1]]
+    first_loss = [story.place_at(at_ns) for at_ns, _ in losses[:1]]
     skipped = 0
     for place in places:
-        if len(places) < MOST_STEPS or place in (*of_loss, places[-1]):
+        if len(places) < MOST_STEPS or place in (*first_loss, places[-1]):
             gap = f"{counted(skipped, 'more step')} followed. " if skipped else ""
             yield gap + _step(story, place)
             skipped = 0

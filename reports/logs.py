@@ -37,17 +37,21 @@ def line_times(
         zero_ns += record.machine_clocks[node].wall_offset_ns
     stamps = [None if zero_ns is None else run_time(line, zero_ns, end_ns) for line in lines]
     skews = [span for fault in record.faults for span in fault.spans(node=node) if span.skew]
-    rest = stamps[len(received_ns) :]
-    corrected = iter(true_times([stamp for stamp in rest if stamp is not None], skews, end_ns))
+    without_arrival = stamps[len(received_ns) :]
+    known_stamps = [stamp for stamp in without_arrival if stamp is not None]
+    corrected = iter(true_times(known_stamps, skews, end_ns))
+    # For each line, the times at which it may have been written.
     possible = [
         [stamp if stamp is not None and 0 <= received - stamp < PROMPT else received]
         for stamp, received in zip(stamps, received_ns, strict=False)
-    ] + [[] if stamp is None else next(corrected) for stamp in rest]
-    last = next(filter(None, possible), [end_ns])[0]
+    ]
+    possible += [[] if stamp is None else next(corrected) for stamp in without_arrival]
+    at_ns = next((times[0] for times in possible if times), end_ns)
     for times in possible:
         # Lines keep their order, but one that names a distant time must not move all later ones.
-        last = times[0] if times and not 0 < last - times[0] < SLACK_NS else last
-        yield last, len(times) == 1
+        if times and not 0 < at_ns - times[0] < SLACK_NS:
+            at_ns = times[0]
+        yield at_ns, len(times) == 1
 
 
 def notes(record: RunRecord, node: str, log: NodeLog) -> Iterator[str]:
@@ -74,8 +78,11 @@ def run_time(line: str, zero_ns: int, end_ns: int) -> int | None:
     if match is None:
         return None
     hours, minutes, seconds = (int(match[place]) for place in (1, 2, 3))
-    of_day = (hours * 3600 + minutes * 60 + seconds) * SECOND + int((match[4] or "0").ljust(9, "0"))
+    fraction_ns = int((match[4] or "0").ljust(9, "0"))
+    of_day = (hours * 3600 + minutes * 60 + seconds) * SECOND + fraction_ns
     if zone := ZONE.match(line, match.end()):
-        of_day -= int(f"{zone[1]}1") * (int(zone[2]) * 3600 + int(zone[3]) * 60) * SECOND
+        sign = -1 if zone[1] == "-" else 1
+        of_day -= sign * (int(zone[2]) * 3600 + int(zone[3]) * 60) * SECOND
+    # The date is not read, so this is the first such time of day from ``-EARLY`` on.
     since = (of_day - zero_ns + EARLY) % DAY - EARLY
     return since if since <= end_ns + EARLY else None

@@ -204,7 +204,11 @@ class Report:
 
     @property
     def short_cause(self) -> str:
-        """The cause for summaries. :attr:`causes` may have further sentences."""
+        """The cause for summaries. :attr:`causes` may have further sentences.
+
+        This is the finding's cause. If that is empty, or the evidence or a reduced run states it,
+        all :attr:`causes` take its place.
+        """
         own = clean(self.finding.cause) if self.finding and not self.has_small_run else ""
         return " ".join(self.causes) if own in self.evidence.actor else own
 
@@ -268,14 +272,21 @@ class Report:
 
     @property
     def marked_ns(self) -> int | None:
-        """Where the plots have their red line. Nothing of interest happens at a final read."""
+        """Where the plots have their red line.
+
+        A server's death or a lost write takes the place of the violation, because nothing of
+        interest happens at a final read.
+        """
         if self.dead_ns is not None:
             return self.dead_ns
         return end_of(self.lost) if self.lost else self.violation_ns
 
     @property
     def write_words(self) -> str:
-        """What became of the write of the proof. If the disks have counted, the cause says it."""
+        """Says what became of the write of the proof. Empty unless the traces show its copies.
+
+        If the copies were counted on the disks, the cause already says this.
+        """
         if not (self.followed and self.followed.is_from_traces):
             return ""
         cause = self.record.ending.cause
@@ -286,7 +297,10 @@ class Report:
 
     @property
     def confirmed_ns(self) -> int | None:
-        """When the proof ends, if its culprit is later than the first sign. Final reads are."""
+        """When the culprit ended, if it was called after the first sign of the violation.
+
+        For example, a final read can confirm an earlier loss. Otherwise the result is None.
+        """
         actors = self.counterexample.actors if self.counterexample else ()
         culprit = next((actor.operation for actor in actors if actor.culprit), None)
         if culprit is None or self.violation_ns is None or culprit.start <= self.violation_ns:
@@ -316,14 +330,14 @@ def build(run: RunRecord | Report) -> Report:
     failed_check, anomaly, others = _pick(run.results, run.ending.own)
     operations = run.history.operations
     faults = _listed_faults(run)
-    proven = [_without_healing(fault) for fault in faults if fault.had_any_effect]
+    effective = [_without_healing(fault) for fault in faults if fault.had_any_effect]
     attempt = run.extras.attempt
     evidence = Evidence()
     if anomaly:
         harm = run.ending.own.harm if run.ending.own else None
         evidence = attempt("evidence", lambda: evidence_of(run, anomaly, harm), evidence)
-    found = _causes(run, evidence) if anomaly else ()
-    commands = commands_for(run, has_cause=bool(found))
+    causes = _causes(run, evidence) if anomaly else ()
+    commands = commands_for(run, has_cause=bool(causes))
     settings, unknown_settings = _settings(run)
     curve = example = followed = lost = None
     if anomaly:
@@ -331,17 +345,17 @@ def build(run: RunRecord | Report) -> Report:
         followed = attempt("story of the write", lambda: FollowedWrite.of(run, anomaly), None)
         lost = _lost_unnoticed(run, anomaly)
     # After a check with a weaker promise, the run may have no violation to explain.
-    if (when := run.explanation) and anomaly:
-        curve = attempt("probability over time", lambda: Curve.of(when, run, anomaly), None)
+    if (explanation := run.explanation) and anomaly:
+        curve = attempt("probability over time", lambda: Curve.of(explanation, run, anomaly), None)
     report = Report(
         record=run,
         headline=shorten(run.ending.sentence),
-        causes=found,
-        notes=attempt("text below the headline", lambda: _notes(run, anomaly, found), ()),
+        causes=causes,
+        notes=attempt("text below the headline", lambda: _notes(run, anomaly, causes), ()),
         commands=commands,
         counts=Counts(*run.history.outcomes(), len(of_form(operations, is_mismatch))),
         faults=tuple(FaultView(fault, _counts_during(operations, fault)) for fault in faults),
-        tested=len(called_during(operations, proven)),
+        tested=len(called_during(operations, effective)),
         failed_check=failed_check,
         anomaly=anomaly,
         others=others,
@@ -374,17 +388,21 @@ def _without_healing(fault: FaultRecord) -> FaultRecord:
 
 
 def _counts_during(operations: Sequence[Operation], fault: FaultRecord) -> Counts:
+    """Counts the calls during a fault's full force. Those that succeed later are left out."""
     called = called_during(operations, [_without_healing(fault)])
     until_ns = fault.full_until_ns
     answered = called if until_ns is None else between(called, "end", high=until_ns - 1)
-    return Counts(History(answered).outcomes()[0], *History(called).outcomes()[1:])
+    ok, _, _ = History(answered).outcomes()
+    _, fail, info = History(called).outcomes()
+    return Counts(ok, fail, info)
 
 
 def _lost_unnoticed(record: RunRecord, anomaly: Anomaly) -> Operation | None:
     """The write of the proof of a loss, if no answer during the load has shown this loss."""
     is_loss = kind_of(anomaly.kind).severity <= Severity.DIFFERENT
-    is_late = 0 < record.load_ns[1] <= (anomaly.at_ns or 0)
-    return write_of(record, anomaly) if is_loss and is_late and not record.crash else None
+    _, load_end_ns = record.load_ns
+    is_after_load = 0 < load_end_ns <= (anomaly.at_ns or 0)
+    return write_of(record, anomaly) if is_loss and is_after_load and not record.crash else None
 
 
 def _needed_faults(record: RunRecord) -> tuple[str, ...]:
@@ -438,17 +456,27 @@ def fault_summary(record: RunRecord) -> tuple[str, str]:
 
 
 def _counted_faults(faults: Sequence[FaultRecord]) -> tuple[str, str]:
+    """The two texts of :func:`fault_summary` for a run without a walk."""
     if not faults:
         return "No faults", ""
-    proven = sum(fault.had_any_effect for fault in faults)
+    effective = sum(fault.had_any_effect for fault in faults)
     undone = sum(fault.healed.holds for fault in faults)
     if len(faults) == 1:
-        effect = "not checked" if faults[0].is_unchecked else "no effect"
-        effect = "took effect" if proven else effect
-        effect = "only a kill" if faults[0].only_killed else effect
+        if faults[0].only_killed:
+            effect = "only a kill"
+        elif effective:
+            effect = "took effect"
+        elif faults[0].is_unchecked:
+            effect = "not checked"
+        else:
+            effect = "no effect"
         return "1 fault", f"{effect}, {'' if undone else 'not '}undone"
-    all_or = ("all" if number == len(faults) else str(number) for number in (proven, undone))
-    return counted(len(faults), "fault"), f"{next(all_or)} took effect, {next(all_or)} undone"
+
+    def amount(number: int) -> str:
+        return "all" if number == len(faults) else str(number)
+
+    results = f"{amount(effective)} took effect, {amount(undone)} undone"
+    return counted(len(faults), "fault"), results
 
 
 def clock_words(record: RunRecord) -> str:
@@ -478,7 +506,10 @@ def strengths(record: RunRecord) -> tuple[str, ...]:
 
 
 def _listed_faults(run: RunRecord) -> list[FaultRecord]:
-    """A whole walk is listed only if it went wrong, and not if a violation has cut it short."""
+    """The faults for the report's list. A walk itself is listed only if it is not proven.
+
+    If a violation has stopped the load, no walk is listed, because the stop has cut it short.
+    """
     is_stopped = run.noticed is not None and run.noticed.stopped
     walks = [walk for walk in walks_of(run.faults) if not (walk.proven or is_stopped)]
     return [*walks, *run.ordinary_faults]
@@ -487,14 +518,14 @@ def _listed_faults(run: RunRecord) -> list[FaultRecord]:
 def _causes(run: RunRecord, evidence: Evidence) -> tuple[str, ...]:
     """The sentences about the cause, without those that the evidence or the reduction states."""
     cause = run.ending.cause or Cause()
-    told = [words for words in cause.evidence if clean(words) not in evidence.actor]
-    if not told and (general := sentence_about(cause.id)):
-        told = [general]
+    sentences = [words for words in cause.evidence if clean(words) not in evidence.actor]
+    if not sentences and (general := sentence_about(cause.id)):
+        sentences = [general]
     if small := _small_run(run):
         sync = small.missing_sync.words if small.missing_sync else ""
-        rest = [words.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for words in told]
-        told = [words.strip() for words in rest if words not in ("", sync)]
-    return (*map(clean, told), *_needed_faults(run))
+        rest = [words.removeprefix(f"{UNKNOWN} ").removeprefix(small.guess) for words in sentences]
+        sentences = [words.strip() for words in rest if words not in ("", sync)]
+    return (*map(clean, sentences), *_needed_faults(run))
 
 
 def _pick(
@@ -508,8 +539,10 @@ def _pick(
     shown = leading_violation(own, invalid)
     if shown is None:
         return (invalid[0] if invalid else None), None, ()
-    others = (anomaly for result in invalid for anomaly in result.anomalies)
-    return *shown, tuple(it for it in others if it.sentence != shown[1].sentence)
+    check, headline = shown
+    anomalies = (anomaly for result in invalid for anomaly in result.anomalies)
+    others = tuple(anomaly for anomaly in anomalies if anomaly.sentence != headline.sentence)
+    return check, headline, others
 
 
 def _settings(record: RunRecord) -> tuple[tuple[tuple[str, str], ...], str]:
@@ -534,11 +567,15 @@ def _left_out(record: RunRecord) -> list[str]:
 
 
 def _left_out_of_services(plan: Plan, record: RunRecord) -> list[str]:
-    """A sentence about turns without effect or time. Skipped faults had nothing to test."""
-    ran = {fault.id: fault.took_effect.holds for fault in record.faults}
+    """A sentence about the faults that never took effect in a run in which services take turns.
+
+    A conditional fault that was skipped does not count, because it had nothing to test.
+    """
+    took_effect = {fault.id: fault.took_effect.holds for fault in record.faults}
     names = {step.id: FaultName(step.fault.kind, None, step.fault.aim) for step in plan.schedule}
-    due = [step.id for step in plan.schedule if step.id in ran or not step.fault.only_if]
-    missed = {names[step] for step in due} - {names[step] for step in due if ran.get(step)}
+    due = [step.id for step in plan.schedule if step.id in took_effect or not step.fault.only_if]
+    effective = {names[step] for step in due if took_effect.get(step)}
+    missed = {names[step] for step in due} - effective
     words = ", ".join(sorted(str(name) for name in missed))
     return [f"Faults without time or effect include {words}. Raise --time-limit."] if missed else []
 
@@ -592,6 +629,7 @@ def _notes(
 def _violation_notes(
     record: RunRecord, anomaly: Anomaly | None, *, has_cause: bool
 ) -> Iterator[str]:
+    """The texts below the headline of a run with a violation."""
     plan = record.plan
     if anomaly and not (has_cause or plan) and _may_depend_on_node(anomaly):
         yield from map(clean, circumstances(record, culprit_of(record, anomaly)))

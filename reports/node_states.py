@@ -45,7 +45,10 @@ def with_deaths(record: RunRecord) -> RunRecord:
 
 
 def absences_by(record: RunRecord, fault: FaultRecord) -> Iterator[RoleSpan]:
-    """When a fault kept nodes down, paused or cut off from a majority. This is the ``role``."""
+    """Yields a span for each node that a fault kept down, paused or cut off from a majority.
+
+    The ``role`` of a span is :data:`DOWN`, :data:`PAUSED` or :data:`CUT_OFF`.
+    """
     if not (record.plan and (fault.had_any_effect or fault.is_unchecked)):
         return
     voters = fault.voters(record.plan.nodes)
@@ -107,17 +110,18 @@ class NodeStates:
         return self.at(node, scene.ended_ns, scene.roles.get(node, ""), scene.began_ns)
 
     def at(self, node: str, at_ns: int, noted: str = "", since_ns: int | None = None) -> State:
-        """``noted`` is the role that the walk has noted. What a node has reported is more exact.
+        """The state of a node at a time.
 
+        ``noted`` is the role that the walk has noted. What a node has reported is more exact.
         A term that may have ended is shown only if the node has reported it after ``since_ns``.
         """
-        span = self.role(node, at_ns)
+        sure = self.role(node, at_ns)
         absence = self.absence(node, at_ns)
-        role = span.role if span else noted
-        term = f"term {span.term}" if span and span.term else ""
-        last = _span_at(self._roles[node], at_ns)
-        if not span and last and last.term and since_ns is not None and last.start >= since_ns:
-            term = f"last in term {last.term}"
+        role = sure.role if sure else noted
+        term = f"term {sure.term}" if sure and sure.term else ""
+        seen = _span_at(self._roles[node], at_ns)
+        if not sure and seen and seen.term and since_ns is not None and seen.start >= since_ns:
+            term = f"last in term {seen.term}"
         if DOWN in (role, absence):
             return State(AWAY, DOWN)
         if absence or noted == AWAY:

@@ -37,15 +37,23 @@ def opening(record: RunRecord) -> list[str]:
 
 
 def _events(record: RunRecord) -> str:
+    """A paragraph about the faults that took effect.
+
+    A few faults get a sentence each, if :func:`_told` has one for all. Otherwise they are counted,
+    after a sentence about the hops of a walk or about the first failover.
+    """
     faults = [fault for fault in record.ordinary_faults if fault.took_effect.holds]
     faults.sort(key=lambda fault: fault.began_ns or 0)
     if walks_of(record.faults):
         hops = sum(tally.hops for tally in tallies_of(record.faults))
         first = f"The walk made {counted(hops, 'hop')} between majorities." if hops else ""
-    elif len(faults) <= MOST_TOLD and all(told := [_told(record, fault) for fault in faults]):
-        return " Then ".join(told)
     else:
-        first = next((_told(record, fault) for fault in faults if all(_leaders(record, fault))), "")
+        if len(faults) <= MOST_TOLD:
+            sentences = [_told(record, fault) for fault in faults]
+            if all(sentences):
+                return " Then ".join(sentences)
+        failovers = (fault for fault in faults if all(_leaders(record, fault)))
+        first = next((_told(record, fault) for fault in failovers), "")
     return " ".join(filter(None, (first, _kinds(faults), _leader_changes(record))))
 
 
@@ -60,10 +68,12 @@ def _told(record: RunRecord, fault: FaultRecord) -> str:
     old, new = _leaders(record, fault)
     others = tuple(sorted({span.node for span in away} - {old}))
     names = joined(others, "and")
+    verb = "were" if len(others) > 1 else "was"
     if not old:
-        return f"{names} {'were' if others[1:] else 'was'} {how}."
-    company = f", as {'were' if others[1:] else 'was'} {names}" if others else ""
-    return f"{old} led and was {how}{company}{f', and {new} took over' if new else ''}."
+        return f"{names} {verb} {how}."
+    company = f", as {verb} {names}" if others else ""
+    takeover = f", and {new} took over" if new else ""
+    return f"{old} led and was {how}{company}{takeover}."
 
 
 def _leaders(record: RunRecord, fault: FaultRecord) -> tuple[str, str]:
@@ -73,10 +83,13 @@ def _leaders(record: RunRecord, fault: FaultRecord) -> tuple[str, str]:
     if len(leaders) != 1 or not record.plan:
         return "", ""
     staying = {*fault.voters(record.plan.nodes)} - {span.node for span in away}
-    for old in (span for span in away if span.node == leaders[0].node):
-        during = (span for span in new_leaders(record) if old.start <= span.start < old.end)
-        return old.node, next((span.node for span in during if span.node in staying), "")
-    return "", ""
+    old = next((span for span in away if span.node == leaders[0].node), None)
+    if old is None:
+        return "", ""
+    for new in new_leaders(record):
+        if old.start <= new.start < old.end and new.node in staying:
+            return old.node, new.node
+    return old.node, ""
 
 
 def _kinds(faults: Sequence[FaultRecord]) -> str:

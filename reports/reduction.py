@@ -11,14 +11,20 @@ UNKNOWN = "Cause"
 
 def heading(reduction: Reduction) -> str:
     """Says how many steps repeat the violation, and how often."""
-    count = reduction.length or len(reduction.steps)
-    words = f"It repeats with {counted(count, 'step')}" if count else "It repeats without a step"
-    words = f"It repeats with {reduction.plain}" if reduction.plain else words
+    step_count = reduction.length or len(reduction.steps)
+    steps = counted(step_count, "step")
     runs = counted(reduction.tried, "run")
     rounds = f" (each had up to {reduction.rounds} rounds)" if reduction.rounds > 1 else ""
     if reduction.tried and not reduction.failed:
-        return f"It failed once with {counted(count, 'step')}, but not in {runs} after that{rounds}"
-    words += f", in {reduction.failed} of {runs}{rounds}" if reduction.tried else ""
+        return f"It failed once with {steps}, but not in {runs} after that{rounds}"
+    if reduction.plain:
+        words = f"It repeats with {reduction.plain}"
+    elif step_count:
+        words = f"It repeats with {steps}"
+    else:
+        words = "It repeats without a step"
+    if reduction.tried:
+        words += f", in {reduction.failed} of {runs}{rounds}"
     if reduction.length:
         words += f". This run failed in a later round, after {len(reduction.steps)} steps in all"
     return words

@@ -51,6 +51,7 @@ def folded(line: str, width: int) -> list[str]:
         return [line]
     indent = " " * (len(line) - len(line.lstrip()) + 4)
     items = line.split(" · ")
+    # textwrap does not break at "\0". So short items stay whole, and no row begins with a dot.
     glued = (item.replace(" ", "\0") if 2 * len(item) < width else item for item in items)
     rows = textwrap.wrap(
         "\0· ".join(glued),

@@ -54,15 +54,25 @@ def lines(anomaly: Anomaly | None) -> list[str]:
 
 
 def _positions(cells: list[Cell], most: int) -> list[int | None]:
-    """The position of each column. None stands for positions that are left out between two."""
-    known = sorted({it.position for it in cells})
-    wrong = {it.position for it in cells if it.wrong}
-    marks = [place for place, it in enumerate(known) if it in wrong][:most] or [len(known)]
-    nearest = sorted(range(len(known)), key=lambda place: min(abs(place - it) for it in marks))
+    """The position of each column. None stands for positions that are left out between two.
+
+    It chooses the ``most`` positions that are nearest to a wrong cell, or else the last ones.
+    """
+    known = sorted({cell.position for cell in cells})
+    wrong = {cell.position for cell in cells if cell.wrong}
+    wrong_places = [place for place, position in enumerate(known) if position in wrong]
+    centres = wrong_places[:most] or [len(known)]
+
+    def distance(place: int) -> int:
+        return min(abs(place - centre) for centre in centres)
+
+    nearest = sorted(range(len(known)), key=distance)
     chosen = sorted(nearest[:most])
     shown: list[int | None] = []
     for place in chosen:
-        shown += [None, known[place]] if shown and place - 1 not in chosen else [known[place]]
+        if shown and place - 1 not in chosen:
+            shown.append(None)
+        shown.append(known[place])
     return shown
 
 

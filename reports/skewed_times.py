@@ -18,23 +18,24 @@ def true_times(shown: Sequence[int], spans: Sequence[EffectSpan], last_ns: int) 
     A clock that jumps shows some times twice. The order of the lines often decides between them.
     No line was written after ``last_ns``.
     """
-    found = [sorted(_candidates(it, spans)) for it in shown]
-    low = -inf
-    high = last_ns
-    for times in reversed(found):
-        times[:] = [it for it in times if it <= high + SLACK_NS] or times
-        high = times[-1]
-    for times in found:
-        times[:] = [it for it in times if it >= low - SLACK_NS] or times
-        low = times[0]
-    return found
+    candidates = [sorted(_candidates(at_ns, spans)) for at_ns in shown]
+    earliest = -inf
+    latest = last_ns
+    for times in reversed(candidates):
+        times[:] = [at_ns for at_ns in times if at_ns <= latest + SLACK_NS] or times
+        latest = times[-1]
+    for times in candidates:
+        times[:] = [at_ns for at_ns in times if at_ns >= earliest - SLACK_NS] or times
+        earliest = times[0]
+    return candidates
 
 
 def _candidates(shown: int, spans: Sequence[EffectSpan]) -> Iterator[int]:
+    """Yields each true time at which a clock with these skews can have ``shown`` this time."""
     yield shown  # Even during a skew, journald or the kubelet may have added the time.
     for span in spans:
         if skew := span.skew:
             for jump_ns in {skew.offset_ns, skew.offset_ns + skew.strobe_ns}:
-                true = span.start_ns + round((shown - jump_ns - span.start_ns) / skew.rate)
-                if true != shown and span.overlaps(true - SLACK_NS, true + SLACK_NS):
-                    yield true
+                true_ns = span.start_ns + round((shown - jump_ns - span.start_ns) / skew.rate)
+                if true_ns != shown and span.overlaps(true_ns - SLACK_NS, true_ns + SLACK_NS):
+                    yield true_ns

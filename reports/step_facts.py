@@ -68,7 +68,10 @@ Facts = Mapping[int, Sequence[Fact]]
 
 
 def facts_of(record: RunRecord, story: Story, focus_ns: int) -> Facts:
-    """``record`` must be without secrets. Long logs are read only around ``focus_ns``."""
+    """Collects the facts of each step. ``record`` must be without secrets.
+
+    Long logs are read only around ``focus_ns``.
+    """
     facts = defaultdict[int, list[Fact]](list)
     for place, fact in (
         *_harms(record, story),
@@ -103,17 +106,22 @@ def _harms(record: RunRecord, story: Story) -> Iterator[tuple[int, Fact]]:
 
 
 def _exits(record: RunRecord, story: Story) -> Iterator[tuple[int, Fact]]:
+    """Yields a fact, with the place of its step, for each node that exited during a step."""
     for node, times in exit_times(record).items():
-        steps = defaultdict[int | None, list[int]](list)
+        exits_by_place = defaultdict[int | None, list[int]](list)
         for at_ns in times:
-            steps[story.place_at(at_ns)].append(at_ns)
-        for place, some in steps.items():
+            exits_by_place[story.place_at(at_ns)].append(at_ns)
+        for place, exits in exits_by_place.items():
             if place is not None:
-                words = f"exited {len(some):,} times" if some[1:] else "exited"
-                yield place, Fact(some[0], (node,), words, Weight.TROUBLE)
+                words = f"exited {len(exits):,} times" if len(exits) > 1 else "exited"
+                yield place, Fact(exits[0], (node,), words, Weight.TROUBLE)
 
 
 def _files(record: RunRecord, story: Story) -> Iterator[tuple[int, Fact]]:
+    """Yields a fact, with the place of its step, for the changes to each node's files.
+
+    If the changes cover more than this step, the fact says since when.
+    """
     places = {scene.step: place for place, scene in enumerate(story.scenes)}
     previous = {later.step: scene.step for scene, later in pairwise(story.scenes)}
     for changes in file_changes_of(record.faults):
@@ -135,7 +143,10 @@ def _file_words(changes: FileChanges) -> str:
 
 
 def _logged(record: RunRecord, story: Story, focus_ns: int) -> Iterator[tuple[int, Fact]]:
-    """The times before and after the walk are periods too, because they show what is usual."""
+    """Yields a fact, with the place of its step, for each notable log line.
+
+    The times before and after the walk are periods too, because they show what is usual.
+    """
     starts = [scene.began_ns for scene in story.scenes]
     starts.append(story.scenes[-1].ended_ns + LATE_NS)
     entries = defaultdict[str, list[LogEntry]](list)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import NamedTuple
 
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.operations import History, Operation, Outcome
@@ -33,6 +34,15 @@ MOST_CALLS_WITHOUT_PROOF = 100
 """If a run has more calls, and no call proves a violation, a story shows only the faults."""
 
 
+class _Step(NamedTuple):
+    """A row of the list. At equal times, a fault or a step of a walk comes before a call."""
+
+    at_ns: int
+    cells: tuple[str, str, str]
+    is_call: bool = False
+    is_marked: bool = False
+
+
 def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
     """A line with the options, a line for each step, and a line for each violation.
 
@@ -47,12 +57,19 @@ def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
         for made in record.history.operations
         if made.index in wrong or not made.call.function.eventual
     ]
-    steps = [(it.start, 1, _operation(it, wrong), it.index in wrong) for it in calls]
+    steps = [
+        _Step(call.start, _operation(call, wrong), is_call=True, is_marked=call.index in wrong)
+        for call in calls
+    ]
     scenes = story_of(record.faults)
-    steps += [(scene.began_ns, 0, _scene(scene), True) for scene in scenes]
-    steps += [(_began(fault), 0, _fault(fault), False) for fault in _outside_stories(record)]
-    steps.sort(key=lambda step: step[:2])
-    rows = [(f"{number}", *it[2]) for number, it in enumerate(steps, 1) if it[3] or not only_marked]
+    steps += [_Step(scene.began_ns, _scene(scene), is_marked=True) for scene in scenes]
+    steps += [_Step(_began(fault), _fault(fault)) for fault in _outside_stories(record)]
+    steps.sort(key=lambda step: (step.at_ns, step.is_call))
+    rows = [
+        (f"{number}", *step.cells)
+        for number, step in enumerate(steps, 1)
+        if step.is_marked or not only_marked
+    ]
     options = [] if record.plan is None or only_marked else [_options(record.plan)]
     found = [
         f"✕ {item.checker}: {clean(main_sentence(item))}"
@@ -114,17 +131,15 @@ def _relevant(record: RunRecord) -> list[Operation]:
         return [*operations] if len(operations) <= MOST_CALLS_WITHOUT_PROOF else []
     keys = {it.call.key for it in operations if it.index in proof}
     answers = {(it.call, it.result) for it in operations if it.index in proof}
-    shown = [
-        it
-        for it in operations
-        if it.index in proof
-        or (
-            it.call.key in keys
-            and it.outcome is not Outcome.FAIL
-            and not (it.final and (it.call, it.result) in answers)
-        )
-    ]
-    return shown if len(shown) <= MOST_CALLS else [it for it in shown if it.index in proof]
+
+    def affects_proof(operation: Operation) -> bool:
+        if operation.call.key not in keys or operation.outcome is Outcome.FAIL:
+            return False
+        repeats_answer = operation.final and (operation.call, operation.result) in answers
+        return not repeats_answer
+
+    shown = [call for call in operations if call.index in proof or affects_proof(call)]
+    return shown if len(shown) <= MOST_CALLS else [call for call in shown if call.index in proof]
 
 
 def _options(plan: Plan) -> str:

@@ -33,7 +33,11 @@ class Story:
 
     @classmethod
     def of(cls, record: RunRecord, anomaly: Anomaly | None) -> Story | None:
-        """None if the run has taken no step."""
+        """The story of a run. None if the run has taken no step.
+
+        :attr:`near` has all steps before the violation if they are few. Otherwise it goes back to
+        the earliest likely start, within :data:`FEWEST_NEAR` and :data:`MOST_NEAR` steps.
+        """
         scenes = sorted(story_of(record.faults), key=lambda scene: scene.began_ns)
         if not scenes:
             return None
@@ -65,10 +69,13 @@ class Story:
         if LIKE not in fault.resolved:
             return None
         place = self.place_at(fault.began_ns or fault.asked_ns)
+        if place is None:
+            return None
         # The fault of a storm's step may begin only during a later step.
-        earlier = range(place, -1, -1) if place is not None else ()
-        own = (at for at in earlier if self.scenes[at].step == fault.resolved.get(STEP))
-        return next(own, place)
+        for earlier in range(place, -1, -1):
+            if self.scenes[earlier].step == fault.resolved.get(STEP):
+                return earlier
+        return place
 
     def origin(self, fault: FaultRecord) -> str:
         """Says which step began a fault. Empty if the fault is no part of the walk."""

@@ -60,14 +60,14 @@ class _Drawing:
     def lines(self) -> tuple[str, ...]:
         example = self.example
         names = {shown.operation.process: shown.operation.client for shown in example.actors}
-        head = INDENT + 2 + max(len(name) for name in [*names.values(), example.key])
-        place = self._places(head)
+        name_width = INDENT + 2 + max(len(name) for name in [*names.values(), example.key])
+        place = self._places(name_width)
         lines = [self._row(process, name, place) for process, name in names.items()]
         if example.lane:
-            lines.append(self._lane(place, head))
+            lines.append(self._lane(place, name_width))
         for fault in example.faults:
             words = f"during {fault.id} {fault_words(fault)}"
-            lines.append(" " * head + shorten(words, WIDTH - head))
+            lines.append(" " * name_width + shorten(words, WIDTH - name_width))
         return tuple(lines)
 
     def _places(self, start: int) -> Scale:
@@ -121,6 +121,7 @@ class _Drawing:
         return shorten(words, STATE if self.words else STATE // 2)
 
     def _lane(self, place: Scale, head: int) -> str:
+        """The row with the values that the key could hold. ``head`` is the width of the names."""
         line = (" " * INDENT + self.example.key).ljust(head)
         last = place.instants[-1]
         for number, segment in enumerate(self.example.lane):

@@ -63,16 +63,16 @@ def scale(
     one of the ``instants``. A need without a duration is ignored.
     """
     points = sorted(set(instants))
-    gaps = [math.log1p((after - before) / MILLISECOND) for before, after in pairwise(points)]
-    spare = max(0.0, width - least * len(gaps))
-    total = sum(gaps) or 1.0
+    weights = [math.log1p((after - before) / MILLISECOND) for before, after in pairwise(points)]
+    spare = max(0.0, width - least * len(weights))
+    total = sum(weights) or 1.0
     places = [start]
-    for gap in gaps:
-        places.append(places[-1] + least + spare * gap / total)
-    where = {point: number for number, point in enumerate(points)}
+    for weight in weights:
+        places.append(places[-1] + least + spare * weight / total)
+    number_of = {point: number for number, point in enumerate(points)}
     for need in sorted((it for it in needs if it.start < it.end), key=lambda it: it.end):
-        first = where[need.start]
-        last = where[need.end]
+        first = number_of[need.start]
+        last = number_of[need.end]
         missing = need.width - (places[last] - places[first])
         if missing > 0:
             for number in range(last, len(places)):

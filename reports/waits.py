@@ -41,17 +41,19 @@ class _Waits:
     def stored(self, shown_ns: int) -> int:
         """The reverse of :meth:`shown`."""
         for start, end in self.spans:
-            shown_ns += max(0, end - start - KEPT_NS) if shown_ns > start + KEPT_NS else 0
+            if shown_ns > start + KEPT_NS:
+                shown_ns += max(0, end - start - KEPT_NS)
         return shown_ns
 
     def moved(self, item: T, *names: str) -> T:
-        """A dataclass in which these fields are shown times."""
+        """Copies a dataclass, and converts the times in the fields ``names`` with :meth:`shown`."""
         times = {name: getattr(item, name) for name in names}
         data: Any = item
         found: T = replace(data, **{name: at and self.shown(at) for name, at in times.items()})
         return found
 
     def fault(self, fault: FaultRecord) -> FaultRecord:
+        """The fault in shown times. A crash becomes an instant."""
         if fault.kind == "crash":
             fault = replace(fault, healing_ns=None, ended_ns=fault.began_ns)
         effects = fault.effects and tuple(

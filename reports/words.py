@@ -271,16 +271,23 @@ def spec_options(spec: RunSpec) -> Iterator[tuple[Option, object]]:
             value = spec.asked_nemeses
         if declared.name == "yes" or (declared.name == "nodes" and spec.hosts):
             continue  # A copied command must ask again. The hosts are the nodes.
-        derived = declared.name == "target" and bool(spec.client or spec.sql)
-        derived = derived or (declared.name == "client" and value in (spec.workload, spec.embedded))
-        # Only a time limit that the user has set applies to a consumer group.
-        is_promise = declared.name == "recovery_timeout_s" and declared.name in spec.given
-        if declared.name == "max_outage_s" and spec.lasting:  # The same holds for long delays.
-            is_promise = declared.name in spec.given
-        # The file may have another value, so a default that the user has set must be named.
-        is_set = bool(spec.config) and declared.name in spec.given and value is not False
-        if not derived and (option.always or is_promise or is_set or value != declared.default):
+        if declared.name == "target" and (spec.client or spec.sql):
+            continue  # Other options imply the target.
+        if declared.name == "client" and value in (spec.workload, spec.embedded):
+            continue  # Other options imply the client.
+        if option.always or _must_be_named(spec, declared.name, value) or value != declared.default:
             yield option, value
+
+
+def _must_be_named(spec: RunSpec, name: str, value: object) -> bool:
+    """Whether a command needs a field that the user has set, even if it has its default value."""
+    if name not in spec.given:
+        return False
+    # Only a time limit that the user has set applies to a consumer group, or to long delays.
+    if name == "recovery_timeout_s" or (name == "max_outage_s" and spec.lasting):
+        return True
+    # The file may have another value.
+    return bool(spec.config) and value is not False
 
 
 def _arguments(option: Option, value: object) -> list[str]:
