@@ -69,7 +69,7 @@ def test_a_kill_in_a_catch_up_is_found_stored_and_repeated(search, tmp_path):
     (finding,) = (run for run in stored if run.crash.cause == cause)
     assert "file sets empty" in finding.crash.advice[0]
     assert sorted(finding.crash.nodes) == ["n1", "n2", "n3"]
-    assert 'id="crash"' in reports.write(finding, finding.witness.folder).read_text()
+    assert 'id="crash"' in reports.write(finding, finding.folder).read_text()
     again = run_quietly(replace(prepare_again(finding.plan), replays=finding), tmp_path / "again")
     assert again.ending.exit_code is ExitCode.VIOLATION
     assert f"{finding.crash.nodes[0]} exits before its first answer" in again.ending.sentence

@@ -17,7 +17,7 @@ from harness.agent.disk.node_disk import NodeDisk
 from harness.agent.disk.points import left_over
 from harness.agent.disk.tree import Change, Tree
 from harness.agent.tools import Refused
-from harness.core.capabilities.crash_states import ASSUMPTIONS
+from harness.core.capabilities.crash_states import ASSUMPTIONS, FileOperation
 from tests.unit.agent.tree_files import content, create
 
 PAGE = 4096
@@ -354,7 +354,7 @@ def test_one_operation_fails():
     assert content(file) == b"2ld4"
     disk.fail("sync log*", 0, "io-error")
     assert (disk.begin_sync(file), disk.begin_sync(file)) == (5, 0)
-    failed = [operation[-1] for operation in disk.recording.save_log("log", 0)[0]]
+    failed = [FileOperation(*one).has_failed for one in disk.recording.save_log("log", 0)[0]]
     assert failed == [False, False, True, False, True]
     assert outcomes(disk, "log1").keys() == {b"old\0"}
 
