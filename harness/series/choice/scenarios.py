@@ -120,13 +120,13 @@ _WALK = Scenario(
     40,
     LOSSES,
     rate=100.0,
-    datasets=(SMALL, SMALL, SMALL, LARGE),
+    datasets=(*[SMALL] * 3, LARGE, *[SMALL] * 16),
     lengths=(1, 2, 2, 2, 2, 3, 2, 4),
     shortest_s=20,
     milder=("walk:servers", "walk:disks"),
 )
-"""Large data is rare, because its filling takes time from the episodes. So do the start and the
-checks of each run, and only the first walk is short, for an early verdict."""
+"""Large data is rare, because such a walk makes four times as many calls. The start and the checks
+of each run take time from the episodes, so only the first walk is short, for an early verdict."""
 _NETWORK_WALK = replace(
     _WALK,
     faults="walk:network",
