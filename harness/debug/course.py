@@ -109,7 +109,7 @@ class Course:
         )
 
     def _missing_events(self, record: RunRecord) -> dict[str, int]:
-        """The events that a run has had at most half as often as the course, with its counts."""
+        """The course's count of each event of which a run has had at most half that number."""
         faults = _planned_faults(record)
         writes = _writes(record)
         events = _events(record, faults, writes, by_id=True)
