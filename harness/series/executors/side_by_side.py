@@ -30,8 +30,8 @@ from harness.series.job import Job, without_run
 from harness.series.starts import Start
 from harness.suite_results.campaign import RunSummary
 
-MOST_PER_CORE = 9
-"""The harness's own processes then need less than 1 GB for each core."""
+MOST_PER_CORE = 8
+"""The harness's own processes then need about 1 GB for each core."""
 RUNS_PER_WORKER = 10
 """A worker then ends, so that what a client's library leaks cannot add up."""
 CLEAN_UP_S = 120.0
