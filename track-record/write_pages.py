@@ -291,7 +291,7 @@ def speed_headline() -> Iterator[str]:
             f"The median covers only the {total(cases, BOTH)} kinds that both checkers decided. "
             "It is for the verdict of `harness.check`, on histories of "
             f"{sizes_of(cases)} operations that we had not seen. "
-            "We tuned on others from the same generator."
+            "We tuned on others from the same generator. Its seed can change the median threefold."
         )
     else:
         yield "The checker's speed beside Porcupine is not measured for this release."
