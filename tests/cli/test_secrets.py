@@ -8,6 +8,7 @@ import pytest
 
 from harness.core.util.files import is_private
 from tests.cli.commands import harness
+from tests.support.load import load_until_written
 
 SECRET = "Otter6Flint24"
 CLIENT = f"""\
@@ -46,7 +47,8 @@ def test_a_run_names_the_files_of_the_user_without_their_text(old, new, code, tm
     (tmp_path / "client.py").write_text(CLIENT.replace(old, new))
     (tmp_path / "wire.py").write_text(WIRE)
     options = "--runtime none --nodes 127.0.0.1 --client client.py --time-limit 0.3 --concurrency 1"
-    done = harness("run", *options.split(), cwd=tmp_path)
+    with load_until_written(1):  # The only client mostly reads.
+        done = harness("run", *options.split(), cwd=tmp_path)
     text = done.stdout + done.stderr + shared(tmp_path)
     assert done.returncode == code
     assert ("wire.py" if code == 1 else "client.py, line 5") in text
