@@ -1,6 +1,6 @@
 """The agent: a program that injects faults through the kernel and undoes them.
 
-It reads requests as JSON lines. :mod:`.server` and :mod:`.guest` describe them.
+It reads requests as JSON lines. :mod:`.server`, :mod:`.handlers` and :mod:`.guest` describe them.
 
 The agent also runs in a container that has Python but none of the project's dependencies.
 Therefore this package uses only the standard library and imports nothing else of the project. It

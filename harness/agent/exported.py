@@ -19,8 +19,9 @@ from typing import Any
 
 from harness.agent import linux
 from harness.agent.disk import copies
+from harness.agent.handlers.state import Answer
 from harness.agent.network.bridge import Bridge, address
-from harness.agent.server import Agent, Answer
+from harness.agent.server import Agent
 from harness.agent.servers import containers
 from harness.agent.servers.containers import DISKS, OWNERS, ROOT, Container, Service, inside
 from harness.agent.tools import Refused

@@ -21,6 +21,7 @@ from functools import partial
 from typing import Any
 
 from harness.agent import abilities, linux, machines
+from harness.agent.handlers.state import NO_HOME, Answer
 from harness.agent.journal import EXIT, KILL, LIMITS, PAUSE, RULES, SERVER, Journal
 from harness.agent.machines import Machine
 from harness.agent.network import host_names, rules
@@ -28,7 +29,7 @@ from harness.agent.network.links import addresses_of
 from harness.agent.network.probes import Probes
 from harness.agent.network.tc import devices
 from harness.agent.network.tunnels import Tunnels
-from harness.agent.server import NO_HOME, Agent, Answer
+from harness.agent.server import Agent
 from harness.agent.servers import limits, services, watchdogs
 from harness.agent.servers.commands import Command
 from harness.agent.servers.service import LOG_BYTES, Service

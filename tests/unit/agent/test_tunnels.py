@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 
 from harness.agent import machines
+from harness.agent.handlers.state import NO_HOME
 from harness.agent.machines import Machine
 from harness.agent.network import tcp_proxy
 from harness.agent.network.tunnels import Tunnels
-from harness.agent.server import NO_HOME
 from harness.runtime.remote.agents import Agents, started
 from harness.runtime.remote.site import FIRST_LINE, Site
 from harness.runtime.remote.tunnel import LARGE_REQUESTS, SMALL_BYTES, Tunnel
