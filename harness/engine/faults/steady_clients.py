@@ -166,10 +166,16 @@ class SteadyClients:
         """
         node = self.entry(node)
 
-        async def with_client() -> None:
+        async def unless_all_are_busy() -> None:
             if self._busy[node] >= MOST_CLIENTS or not self.worker.is_running:
                 return
             self._busy[node] += 1
+            try:
+                await with_client()
+            finally:
+                self._busy[node] -= 1
+
+        async def with_client() -> None:
             idle = self._idle[node]
             guest = self.worker.guest(node)
             if not idle and self._steady[node] < STEADY_CLIENTS:
@@ -182,9 +188,8 @@ class SteadyClients:
             else:
                 async with guest as send:
                     await work(send)
-            self._busy[node] -= 1
 
-        return start_unless_ending(self.tasks, with_client())
+        return start_unless_ending(self.tasks, unless_all_are_busy())
 
     async def _read(self, reads: Sequence[Call], send: Send) -> None:
         for read in dict.fromkeys(reads):

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 from harness.core.operations import Completion, Outcome
 from harness.core.protocols import WorkloadOptions
-from harness.engine.faults.steady_clients import STEADY_CLIENTS, SteadyClients
+from harness.engine.faults.steady_clients import MOST_CLIENTS, STEADY_CLIENTS, SteadyClients
 from harness.workloads.register import Register
 
 
@@ -52,3 +52,20 @@ def test_each_client_of_a_tail_connects_before_the_block_and_writes_after_it():
     assert asyncio.run(give_tail()) == tail
     assert sorted(calls[:tail]) == [(client, "read") for client in range(tail)]
     assert sorted(calls[tail:]) == [(client, "write") for client in range(tail)]
+
+
+def test_cancelled_calls_leave_room_for_new_ones():
+    calls = []
+
+    async def cancel_all_and_write():
+        async with AsyncExitStack() as stack, asyncio.TaskGroup() as tasks:
+            clients = SteadyClients(recording_worker(calls), tasks, stack, str)
+            writes = [clients.write("n1") for _ in range(MOST_CLIENTS)]
+            await asyncio.sleep(0)
+            for write in writes:
+                write.cancel()
+            await asyncio.wait(writes)
+            await clients.write("n1")
+
+    asyncio.run(cancel_all_and_write())
+    assert [function for _, function in calls] == ["write"]
