@@ -87,9 +87,14 @@ def named_in(message: str, nodes: Iterable[str]) -> tuple[str, ...]:
 
 def unknown(what: str, name: str, known: Iterable[str]) -> UsageError:
     """An error for an unknown name. It suggests similar names, and lists all of them."""
+    names = list(known)
+    meant = did_you_mean(name, names)
+    return UsageError(f"unknown {what} {name!r}{meant} (there are: {', '.join(names) or 'none'})")
+
+
+def did_you_mean(name: str, known: Iterable[str]) -> str:
+    """The part of a message that suggests similar names. Empty if there are none."""
     from difflib import get_close_matches
 
-    names = list(known)
-    near = " or ".join(get_close_matches(name, names, cutoff=0.8))
-    meant = f": did you mean {near}?" if near else ""
-    return UsageError(f"unknown {what} {name!r}{meant} (there are: {', '.join(names) or 'none'})")
+    near = " or ".join(get_close_matches(name, known, cutoff=0.8))
+    return f": did you mean {near}?" if near else ""

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain, product, starmap
 from pathlib import Path
@@ -19,7 +19,7 @@ from typing import Any
 
 from harness.core.cluster.compose_paths import join_paths, split_paths
 from harness.core.cluster.service_commands import SERVICE_KEYS, as_server
-from harness.core.errors import UsageError, unknown
+from harness.core.errors import UsageError, did_you_mean, unknown
 from harness.core.features import sql_databases
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.util.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
@@ -341,11 +341,18 @@ def _entries(tables: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
             yield name, table
 
 
-def unknown_key(key: str, path: Path, known: Iterable[str]) -> UsageError:
-    """The error for a key such as ``run.server``. It names the right table, or else all keys."""
+def unknown_key(key: str, path: Path, known: Collection[str]) -> UsageError:
+    """The error for a key such as ``run.server``. It names the right table, or else the keys."""
     if advice := _right_place(key):
         return UsageError(f"{path}: unknown key {key!r}. {advice}")
-    return UsageError(f"{path}: {unknown('key', key, known)}")
+    table, _, name = key.rpartition(".")
+    names = [other.partition(".")[2] for other in known if other.startswith(f"{table}.")]
+    if not names:
+        return UsageError(f"{path}: {unknown('key', key, known)}")
+    # A plural asks for several values or their number, and its singular key sets neither.
+    meant = did_you_mean(name, [other for other in names if f"{other}s" != name])
+    listed = f"the table [{table}] has: {', '.join(names)}"
+    return UsageError(f"{path}: unknown key {key!r}{meant} ({listed})")
 
 
 def _right_place(key: str) -> str:

@@ -60,6 +60,30 @@ def test_unknown_keys_are_errors(
         read_run(default_file())
 
 
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("[suite]\nseeds = 3", "'suite.seeds' (the table [suite] has: "),
+        ("[run]\nseeds = 3", "'run.seeds' (the table [run] has: "),
+        ("[suite]\ntest-cuont = 3", ": did you mean test-count? (the table [suite] has: "),
+        ("[runn]\nspede = 3", "'runn.spede'"),
+    ],
+)
+def test_an_unknown_key_gets_the_keys_of_its_table_and_no_singular_as_advice(
+    text: str,
+    expected: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "harness.toml").write_text(text)
+    assert main(["suite"]) == ExitCode.USAGE
+    message = " ".join(capsys.readouterr().err.split())
+    assert expected in message
+    assert "test-count" in message
+
+
 @pytest.mark.parametrize("option", ["test-count", "swarm", "json"])
 def test_a_list_in_place_of_one_value_is_an_error(
     option: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
