@@ -154,10 +154,16 @@ class LiveChecker:
                 lines, writer = await asyncio.open_unix_connection(sock=connection)
                 held.callback(writer.transport.abort)
                 observer = LiveResults(journal, self.keep_going, may_stop)
+                reason = "its process has ended"
                 async for line in lines:
-                    if noticed := observer.take(parse(line, LiveVerdict, "the search")):
+                    update = parse(line, live_process.Update, "the search")
+                    if update.so_far is None:
+                        reason = update.error
+                    elif noticed := observer.take(update.so_far):
                         return noticed
-                journal.note("the live check has ended early; the check after the run decides")
+                journal.note(
+                    f"The live check ended early ({reason}). The check after the run decides."
+                )
         return await asyncio.Future[Noticed]()  # It never ends, so the load continues.
 
 

@@ -1,9 +1,9 @@
 """The process of the live checks: reads each history.jsonl while an engine writes it.
 
-Its standard output is a datagram socket, on which each :class:`Order` comes with a connection. The
-verdicts of that run go to this connection, until the run closes it. The process ends when its
-standard input closes. A single run starts one too, so this module does not import the engine, the
-store or asyncio.
+Its standard output is a datagram socket, on which each :class:`Order` comes with a connection. Each
+:class:`Update` of that run goes to this connection, until the run closes it. The process ends when
+its standard input closes. A single run starts one too, so this module does not import the engine,
+the store or asyncio.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ import selectors
 import socket
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
+from dataclasses import dataclass
 from io import BytesIO
 from math import inf
 from pathlib import Path
@@ -21,7 +22,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checker.live import LiveCheck, LiveVerdict
+from harness.checker.live import MAX_LIMIT_LENGTH, LiveCheck, LiveVerdict
 from harness.checker.live_transactions import GROWTH, LiveTransactions
 from harness.checker.model import Model
 from harness.checker.models.registry import MODELS
@@ -65,6 +66,18 @@ class Order(NamedTuple):
         return self.model.partition(":")[0] not in {*MODELS, *TRANSACTION_MODELS}
 
 
+@dataclass(frozen=True, slots=True)
+class Update:
+    """A line for a run: the verdict so far, or else the error that has ended its live check."""
+
+    so_far: LiveVerdict | None = None
+    error: str = ""
+
+
+def _send(connection: socket.socket, update: Update) -> None:
+    connection.sendall(msgspec.json.encode(update) + b"\n")
+
+
 def live_search(model: Model | str, level: str, limits: Limits) -> LiveCheck | LiveTransactions:
     """The search for an isolation level if there is one, or else for linearizability."""
     return LiveTransactions(str(model), level, limits) if level else LiveCheck(model, limits)
@@ -95,7 +108,7 @@ class _Run:
             so_far = self._check_new_events(self._search)
             is_final = so_far is not None and so_far.violation is not None
         if so_far is not None:
-            self._connection.sendall(msgspec.json.encode(so_far) + b"\n")
+            _send(self._connection, Update(so_far))
         self._due_s = inf if is_final else began_s + SHARE * (time.monotonic() - began_s)
 
     def _check_new_events(self, search: LiveCheck) -> LiveVerdict | None:
@@ -140,7 +153,7 @@ def _own_model(folder: Path, model: str) -> Model | str:
 
 
 class _Runs:
-    """All runs. One whose check fails loses its connection, and the others continue."""
+    """All runs. One whose check fails gets the error, and the others continue."""
 
     def __init__(self, orders: socket.socket) -> None:
         self._orders = orders
@@ -162,19 +175,29 @@ class _Runs:
             for connection, run in self._runs.copy().items():
                 try:
                     run.look()
-                except Exception:
-                    self._remove(connection)
+                except Exception as error:
+                    self._fail(connection, error)
 
     def _add(self) -> None:
         message, (descriptor,), _, _ = socket.recv_fds(self._orders, ORDER_BYTES, 1)
         connection = socket.socket(fileno=descriptor)
         connection.setblocking(False)  # A run that reads nothing must not hold up the others.
-        self._runs[connection] = _Run(msgspec.json.decode(message, type=Order), connection)
         self._selector.register(connection, selectors.EVENT_READ, connection)
+        try:
+            self._runs[connection] = _Run(msgspec.json.decode(message, type=Order), connection)
+        except Exception as error:
+            self._fail(connection, error)
+
+    def _fail(self, connection: socket.socket, error: Exception) -> None:
+        # Python's escapes replace the surrogates of a file name, which JSON cannot hold.
+        words = f"{type(error).__name__}: {error}".encode(errors="backslashreplace").decode()
+        with suppress(OSError):  # The run may have ended, or may read nothing.
+            _send(connection, Update(error=words.splitlines()[0][:MAX_LIMIT_LENGTH]))
+        self._remove(connection)
 
     def _remove(self, connection: socket.socket) -> None:
         self._selector.unregister(connection)
-        del self._runs[connection]
+        self._runs.pop(connection, None)
         connection.close()
 
 

@@ -16,7 +16,7 @@ from harness.core.values import Value
 from harness.core.verdict import Verdict
 from harness.engine.journal import Journal
 from harness.histories.jsonl import Header, HistoryWriter
-from harness.runs.judge.live_check import EVERY, InlineLiveChecker, judged_live
+from harness.runs.judge.live_check import EVERY, InlineLiveChecker, LiveChecker, judged_live
 from harness.runs.judge.live_process import Order
 from harness.runs.judge.live_service import LiveService, verdicts_for
 from tests.support.pairing import pair
@@ -107,12 +107,33 @@ def test_one_live_process_follows_several_histories_whatever_becomes_of_others(t
                 return held.enter_context(connection.makefile())
 
         with verdicts_for(Order(str(tmp_path / "missing"), "register"), service.orders) as failed:
+            assert b"FileNotFoundError" in failed.recv(4096)
             assert failed.recv(1) == b""
         followed("ended", right).close()
         of_wrong = followed("wrong", wrong)
         of_right = followed("right", right)
         assert any('"violation":16' in line for line in of_wrong)
         assert any('"valid","checked":9' in line for line in of_right)
+
+
+def test_a_run_notes_why_its_live_check_ended_early(tmp_path) -> None:
+    path = tmp_path / "history.jsonl"
+
+    async def first_note(order: Order, service: LiveService) -> str:
+        notes = asyncio.Queue[str]()
+        journal = cast("Journal", SimpleNamespace(note=notes.put_nowait))
+        checker = LiveChecker(order, keep_going=False, shared=service.orders)
+        task = asyncio.create_task(checker.until_stop(journal))
+        note = await notes.get()
+        assert not task.done()
+        task.cancel()
+        return note
+
+    with closing(LiveService()) as service:
+        at_start = asyncio.run(first_note(Order(str(path), "register:colour=red"), service))
+        later = asyncio.run(first_note(Order(str(path), "register"), service))
+    assert "colour" in at_start
+    assert "FileNotFoundError" in later
 
 
 def test_progress_includes_the_verdict_and_the_delay() -> None:
