@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import re
 from collections.abc import Iterable
 
 from harness.core.verdict import ExitCode
@@ -29,9 +28,17 @@ class FormatError(UsageError):
 
 
 class EnvironmentFailure(HarnessError):
-    """This machine lacks something, or the system under test did not start."""
+    """This machine lacks something, or the system under test did not start.
+
+    Attributes:
+        nodes: those that have failed, if they are known. The report shows the end of their logs.
+    """
 
     exit_code = ExitCode.ENVIRONMENT
+
+    def __init__(self, *args: object, nodes: Iterable[str] = ()) -> None:
+        super().__init__(*args)
+        self.nodes = tuple(nodes)
 
 
 class DiskFull(EnvironmentFailure):
@@ -57,10 +64,14 @@ def is_full_disk(error: BaseException) -> bool:
 class NodeFailure(EnvironmentFailure):
     """A node did not start, or ended unexpectedly. The message includes the end of its log."""
 
-    nodes: tuple[str, ...] = ()
-    """The nodes that have failed, if they are known."""
     unserved = ""
     """``read`` if the nodes run and have a leader, but some of them serve no reads."""
+
+    def reworded(self, message: str) -> NodeFailure:
+        """The same failure with another message."""
+        failure = NodeFailure(message, nodes=self.nodes)
+        failure.unserved = self.unserved
+        return failure
 
 
 class LoadOver(EnvironmentFailure):
@@ -78,11 +89,6 @@ class Failed(Exception):
 
     After any other exception the harness assumes that a write may have taken effect.
     """
-
-
-def named_in(message: str, nodes: Iterable[str]) -> tuple[str, ...]:
-    """The nodes that a message names. Targets and plug-ins report their errors only as text."""
-    return tuple(it for it in nodes if re.search(rf"\b{re.escape(it)}\b", message))
 
 
 def unknown(what: str, name: str, known: Iterable[str]) -> UsageError:

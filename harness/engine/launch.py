@@ -98,7 +98,9 @@ async def observe_services(
         elif len(ended) == len(service.nodes):
             note(f"{service.name} has ended with exit code 0, so it is a job and gets no faults")
         else:
-            raise NodeFailure(f"{ended[0]} does not run: it ended with exit code 0")
+            raise NodeFailure(
+                f"{ended[0]} does not run: it ended with exit code 0", nodes=ended[:1]
+            )
     target.node_services = tuple(running)
 
 

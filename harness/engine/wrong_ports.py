@@ -53,12 +53,12 @@ async def await_ready(
         await target.await_ready(view, limit_s)
     except NodeFailure as failure:
         if advice := (await OpenPorts.of(cluster)).advice():
-            raise NodeFailure(f"{advice} As it is, {failure}") from None
+            raise failure.reworded(f"{advice} As it is, {failure}") from None
         if words := await ports.mismatch():
-            raise NodeFailure(f"{words} So {failure}") from None
+            raise failure.reworded(f"{words} So {failure}") from None
         first = called_nodes(cluster)[0]
         if not ports.called and (found := await ports.listening(first)):
-            raise NodeFailure(f"{first} listens on {_listed(found)}, but {failure}") from None
+            raise failure.reworded(f"{first} listens on {_listed(found)}, but {failure}") from None
         raise
     finally:
         hinting.cancel()

@@ -68,9 +68,8 @@ async def recover(
         await check_alive(cluster, "exited on its own")
         for record in records:
             if record.refused:
-                refusal = NodeFailure(f"after {long_name(record)}, {record.healed.words}")
-                refusal.nodes = record.not_back
-                raise refusal
+                words = f"after {long_name(record)}, {record.healed.words}"
+                raise NodeFailure(words, nodes=record.not_back)
     except NodeFailure as failure:
         error = str(failure).splitlines()[0]
         failed = Recovery(
@@ -249,6 +248,5 @@ async def check_alive(cluster: Cluster, problem: str) -> None:
     """Raises NodeFailure if a server has exited. The message contains the end of its log."""
     for node in cluster.nodes:
         if await _is_gone(cluster, node) and node in cluster.nodes:
-            failure = NodeFailure(f"{node} {problem}: {Exited.at(cluster, node).last_words}")
-            failure.nodes = (node,)
-            raise failure
+            words = f"{node} {problem}: {Exited.at(cluster, node).last_words}"
+            raise NodeFailure(words, nodes=[node])

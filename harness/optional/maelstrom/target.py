@@ -180,7 +180,7 @@ class MaelstromTarget:
             NodeFailure: the node has ended although there is no fault, or its answer is not valid.
         """
         if (await cluster.processes.state(node)).state == "gone":
-            raise NodeFailure(f"{node} is down{log_end(cluster, node)}")
+            raise NodeFailure(f"{node} is down{log_end(cluster, node)}", nodes=[node])
         look = self._language.look
         broadcasts = self._workload == "broadcast"
         try:
@@ -190,7 +190,7 @@ class MaelstromTarget:
             return Completion(Outcome.INFO, error=words + log_end(cluster, node))
         done = completion(look, reply, node, broadcasts=broadcasts, model=self._language.model)
         if done.outcome is not Outcome.OK and reply["type"] != "error":
-            raise NodeFailure(done.error)
+            raise NodeFailure(done.error, nodes=[node])
         return done
 
 

@@ -20,7 +20,7 @@ from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline, restarted_all
 from harness.columns.selections import samples
 from harness.core.application import INVARIANTS, MODEL
-from harness.core.errors import HarnessError, NodeFailure, named_in
+from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
 from harness.core.faults import PART_OF, FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
@@ -176,7 +176,7 @@ def _passed(name: str, record: RunRecord, results: Sequence[CheckResult], found:
 def _failure(record: RunRecord, trouble: BaseException | None, found: Adequacy) -> Ending | None:
     """The ending of a run that the harness could not complete."""
     if trouble is not None:
-        nodes = named_in(str(trouble).partition("\n")[0], record.logs)
+        nodes = _suspects(record, trouble)
         ended = replace(_ended_early(trouble, found), nodes=nodes)
         if isinstance(trouble, NodeFailure) and not record.history.operations:
             from harness.runs.judge.start_advice import start_advice  # It loads the store.
@@ -188,6 +188,13 @@ def _failure(record: RunRecord, trouble: BaseException | None, found: Adequacy) 
         words = f"{fault.id} {fault.kind} ({fault.words}) could not be undone: {fault.healed.words}"
         return replace(Ending.of(RunOutcome.COULD_NOT_RUN, words, found), nodes=fault.hit)
     return None
+
+
+def _suspects(record: RunRecord, trouble: BaseException) -> tuple[str, ...]:
+    """The nodes whose logs may explain an exception. These are all if an unknown one has failed."""
+    if isinstance(trouble, EnvironmentFailure) and trouble.nodes:
+        return tuple(node for node in record.logs if node in trouble.nodes)
+    return tuple(record.logs) if isinstance(trouble, NodeFailure) else ()
 
 
 def _with_gaps(found: Adequacy) -> Ending | None:

@@ -114,11 +114,12 @@ class ComposeProvisioner(ExternalProvisioner):
             words = str(error)
             for service, container in (await self._services()).items():
                 words = words.replace(container[:12], service)
-            raise EnvironmentFailure(await self._with_exits(words, ())) from None
+            words, failed = await self._with_exits(words, ())
+            raise EnvironmentFailure(words, nodes=failed) from None
         services = await self._services()
         for node in self.request.nodes:
             if node not in services:
-                raise NodeFailure(f"Compose did not start {node}")
+                raise NodeFailure(f"Compose did not start {node}", nodes=[node])
         return services
 
     async def _read_and_seal(self) -> File:
@@ -329,23 +330,28 @@ class ComposeProvisioner(ExternalProvisioner):
     async def explain(self, failure: NodeFailure) -> NodeFailure:
         """Also names the other services that have failed, because one may found the cluster."""
         first, newline, others = str(failure).partition("\n")
-        first = await self._with_exits(first, self.request.nodes)
-        return await ExternalProvisioner.explain(self, NodeFailure(first + newline + others))
+        first, _ = await self._with_exits(first, self.request.nodes)
+        return await ExternalProvisioner.explain(self, failure.reworded(first + newline + others))
 
-    async def _with_exits(self, message: str, known: Collection[str]) -> str:
-        """Adds why services have failed, except for those that are ``known`` to the message."""
-        has_node = False
+    async def _with_exits(self, message: str, known: Collection[str]) -> tuple[str, list[str]]:
+        """Adds why services have failed, except for those that are ``known`` to the message.
+
+        Returns the message, and the nodes among the added services.
+        """
+        nodes: list[str] = []
         for service, container in sorted((await self._services()).items()):
             status = await self.calls(self.engine.inspect, container)
             is_node = service in self.request.nodes
             # Further nodes would mostly repeat the message of the first.
-            if status.exit_code and service not in known and not (is_node and has_node):
+            if status.exit_code and service not in known and not (is_node and nodes):
                 words = await self.calls(last_words, self.engine, status)
                 log = f"nodes/{service}/log.txt" if is_node else f"services/{service}.log"
-                code, has_node = status.exit_code, has_node or is_node
+                code = status.exit_code
                 message = message.rstrip(".")
                 message += f". Service {service} ended with exit code {code}{words} ({log})"
-        return message
+                if is_node:
+                    nodes.append(service)
+        return message, nodes
 
     async def save(self) -> None:
         """Saves the logs of all services, and lists the files on the disks."""

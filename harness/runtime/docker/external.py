@@ -149,7 +149,9 @@ class ExternalProcesses:
             if status.state == "exited" or (is_late and not status.pid):
                 await self.require_running(node, status)
             if is_late:
-                raise NodeFailure(f"{node} is {status.health} after {_HEALTHY_S:.0f} s")
+                raise NodeFailure(
+                    f"{node} is {status.health} after {_HEALTHY_S:.0f} s", nodes=[node]
+                )
             await asyncio.sleep(_POLL_S)
             status = await self.inspect(node)
 
@@ -158,7 +160,8 @@ class ExternalProcesses:
         if not status.pid and node not in self.ended_jobs:
             words = await self.calls(last_words, self.engine, status)
             raise NodeFailure(
-                f"{node} does not run: it ended with exit code {status.exit_code}{words}"
+                f"{node} does not run: it ended with exit code {status.exit_code}{words}",
+                nodes=[node],
             )
 
     async def inspect(self, node: str) -> ContainerStatus:
@@ -478,7 +481,7 @@ class ExternalProvisioner(Provisioner):
     async def explain(self, failure: NodeFailure) -> NodeFailure:
         advice = f"The nodes are {' '.join(self.request.nodes)}. Choose others with --nodes."
         first, newline, others = str(failure).partition("\n")
-        return NodeFailure(f"{first.rstrip('.')}. {advice}{newline}{others}")
+        return failure.reworded(f"{first.rstrip('.')}. {advice}{newline}{others}")
 
     async def save(self) -> None:
         if self.processes is not None:

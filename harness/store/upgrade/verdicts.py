@@ -9,7 +9,6 @@ from dataclasses import replace
 from typing import Any
 
 from harness.core import findings
-from harness.core.errors import named_in
 from harness.core.verdict import Anomaly, ExitCode
 from harness.store.layout import Judgement
 from harness.store.upgrade.findings import convert_ending
@@ -41,8 +40,8 @@ def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:
 
     def complete(it: Anomaly) -> Anomaly:
         if it.kind in (findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL):
-            unserved = "read" if named_in(it.sentence, ("reads", "no read")) else "write"
-            return replace(it, nodes=named_in(it.sentence, nodes), unserved=unserved)
+            unserved = "read" if _named_in(it.sentence, ("reads", "no read")) else "write"
+            return replace(it, nodes=_named_in(it.sentence, nodes), unserved=unserved)
         if it.moments or it.kind in (findings.SERVER_CRASHED, findings.DOES_NOT_START_AGAIN):
             named = tuple(word for word in it.sentence.split() if word in nodes)
             return replace(it, nodes=named[:1])
@@ -50,8 +49,12 @@ def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:
 
     ending = old.ending
     if ending.exit_code is ExitCode.ENVIRONMENT:
-        ending = replace(ending, nodes=named_in(ending.sentence, nodes))
+        ending = replace(ending, nodes=_named_in(ending.sentence, nodes))
     results = (
         replace(result, anomalies=tuple(map(complete, result.anomalies))) for result in old.results
     )
     return replace(old, ending=ending, results=tuple(results))
+
+
+def _named_in(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
+    return tuple(name for name in names if re.search(rf"\b{re.escape(name)}\b", sentence))

@@ -416,10 +416,10 @@ class CustomTarget:
         try:
             await await_ready(problem, timeout_s, FIRST_POLL_S)
         except NodeFailure as failure:
+            failure.nodes = tuple(unready)
             if isinstance(self._client, str) and not (self._pool.has_answered or self._exits):
                 hint = "The client printed no answer. Flush each line, or raise --ready-timeout."
-                raise NodeFailure(f"{hint} Without one, {failure}") from None
-            failure.nodes = tuple(unready)
+                raise failure.reworded(f"{hint} Without one, {failure}") from None
             raise
         self._errors.has_started = True
 

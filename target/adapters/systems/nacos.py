@@ -237,7 +237,7 @@ class Nacos(CustomTarget):
                         await asyncio.sleep(POLL_S)
             except TimeoutError:
                 words = f"{node} does not join in {timeout_s:g} s{log_tail(cluster, node)}"
-                raise NodeFailure(words) from None
+                raise NodeFailure(words, nodes=[node]) from None
         await super().await_ready(cluster, timeout_s)
 
     async def _members(self, cluster: Cluster, node: str) -> int:

@@ -8,12 +8,19 @@ from pathlib import Path
 
 import pytest
 
+from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.operations import History, Operation
 from harness.core.plan import RunSpec
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
-from harness.runs.judge.verdict import ending_again, ending_of_history, of_seeded_bugs, of_seeds
+from harness.runs.judge.verdict import (
+    ending,
+    ending_again,
+    ending_of_history,
+    of_seeded_bugs,
+    of_seeds,
+)
 from harness.suite_results.campaign import RunSummary
 from tests.unit.checker.make import FAIL, fault, operation, record
 
@@ -120,3 +127,19 @@ def test_a_false_alarm_is_a_failure_and_a_missed_bug_is_inconclusive(
     false_alarms: int, missed: int, unsound: int, code: int
 ) -> None:
     assert of_seeded_bugs(false_alarms=false_alarms, missed=missed, unsound=unsound) == code
+
+
+@pytest.mark.parametrize(
+    ("trouble", "nodes"),
+    [
+        (NodeFailure("db cannot reach n1", nodes=["db"]), ("db",)),
+        (NodeFailure("it exited", nodes=["db"]).reworded("n1 listens, but it exited"), ("db",)),
+        (NodeFailure("the cluster is not ready"), ("db", "n1")),
+        (EnvironmentFailure("Compose failed", nodes=["n1"]), ("n1",)),
+        (EnvironmentFailure("cannot pull the image db"), ()),
+    ],
+)
+def test_the_failed_nodes_do_not_depend_on_the_message(
+    trouble: Exception, nodes: tuple[str, ...]
+) -> None:
+    assert ending(replace(RUN, logs={"db": "", "n1": ""}), [], trouble).nodes == nodes

@@ -144,7 +144,7 @@ class Services(Processes):
         for name in self.project.services:
             if name not in self.project.nodes and (code := await self._exit_code(name, 0)):
                 other = self._failure(name, f"ended with exit code {code}")
-                return NodeFailure(f"{failure}\n{other}")
+                return failure.reworded(f"{failure}\n{other}")
         return failure
 
     async def _start_with_needed(self, names: Iterable[str]) -> None:
@@ -178,7 +178,8 @@ class Services(Processes):
     async def _await_health(self, name: str) -> None:
         """Repeats the health check of a service until it passes, unless it has passed before."""
         if not self.project.services[name].health:
-            raise NodeFailure(f"Service {name} must become healthy. Give it a healthcheck.")
+            words = f"Service {name} must become healthy. Give it a healthcheck."
+            raise NodeFailure(words, nodes=[name])
         now = asyncio.get_running_loop().time
         until = now() + _HEALTHY_S
         check = partial(self.agent.request, "healthy", _CHECK_S + ANSWER_S, timeout_s=_CHECK_S)
@@ -204,4 +205,4 @@ class Services(Processes):
     def _failure(self, name: str, what: str) -> NodeFailure:
         last = self.logs[name].read_text("utf-8", "replace").strip().rpartition("\n")[2]
         log = f"Its log ends with: {last}" if last else "Its log is empty."
-        return NodeFailure(f"Service {name} {what}. {log}")
+        return NodeFailure(f"Service {name} {what}. {log}", nodes=[name])
