@@ -145,9 +145,8 @@ def check(
         model: a :class:`Model`, or its name with options (see :func:`parse_model`).
         limits: the time and memory that the check may use, including its explanations.
         engine: the search algorithm. ``auto`` uses a fast special algorithm if the model has one,
-            and otherwise a general search. ``python`` and ``monitor`` do the same. ``antichain``
-            always uses the general search. ``wgl`` uses a plain depth-first search, as an
-            independent second opinion.
+            and otherwise a general search. ``antichain`` always uses the general search. ``wgl``
+            uses a plain depth-first search, as an independent second opinion.
         promise: the required consistency level (:data:`harness.core.verdict.LEVELS`).
         levels: when to check the weaker levels: ``always``, ``never`` or ``unless lost``. The last
             skips this check, which can be slow, if data is lost or wrong.

@@ -2,8 +2,7 @@
 
 The engines have these names:
 
-- ``auto``, ``python``, ``monitor``: Uses a monitor if every value is written once, and otherwise
-  the general search.
+- ``auto``: Uses a monitor if every value is written once, and otherwise the general search.
 - ``antichain``: Uses only the general search.
 - ``wgl``: Uses the depth-first search of Wing & Gong with Lowe's cache. This engine ignores
   optional declarations, so it serves as a second opinion.
