@@ -13,7 +13,7 @@ from harness.core import findings
 from harness.core.history.steps import READING, only_reads, steps_of
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value
-from harness.core.verdict import CheckResult, Verdict
+from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 
 def unless_catching_up(result: CheckResult, history: History) -> CheckResult:
@@ -21,9 +21,9 @@ def unless_catching_up(result: CheckResult, history: History) -> CheckResult:
 
     This is only for promises that allow old data.
     """
-    severities = {findings.kind_of(anomaly.kind).severity for anomaly in result.anomalies}
-    only_missing = severities and max(severities) <= findings.Severity.DIFFERENT
-    if not (only_missing and history.timed and _is_catching_up(history.operations)):
+    if not (
+        only_lack_data(result.anomalies) and history.timed and is_catching_up(history.operations)
+    ):
         return result
     words = (
         "the last reads lack acknowledged data, but the system was still catching up. Wait longer "
@@ -34,7 +34,13 @@ def unless_catching_up(result: CheckResult, history: History) -> CheckResult:
     )
 
 
-def _is_catching_up(operations: Sequence[Operation]) -> bool:
+def only_lack_data(anomalies: Sequence[Anomaly]) -> bool:
+    """Whether there are anomalies, and replicas that are behind could explain all of them."""
+    severities = {findings.kind_of(anomaly.kind).severity for anomaly in anomalies}
+    return bool(severities) and max(severities) <= findings.Severity.DIFFERENT
+
+
+def is_catching_up(operations: Sequence[Operation]) -> bool:
     """Whether a replica returned newer data than ever before at the end, after all writes."""
     changes = of_form(operations, lambda op: op.outcome is not Outcome.FAIL and not _reads(op))
     reads = of_form(successful(operations), _reads)

@@ -17,12 +17,12 @@ from math import inf
 from harness.analysis.replicas import SETTLED_NS, Copy, copies, difference_words, differences
 from harness.checker.anomalies import writes
 from harness.checker.anomalies.losses import as_final
-from harness.checker.anomalies.progress import unless_catching_up
+from harness.checker.anomalies.progress import is_catching_up, only_lack_data, unless_catching_up
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.sets import SetCheck
 from harness.checker.models.registry import parse_model
-from harness.columns.selections import by_key
+from harness.columns.selections import by_key, samples
 from harness.core import findings
 from harness.core.errors import UsageError
 from harness.core.isolation import describe_level
@@ -55,6 +55,12 @@ class EventualCheck:
             if history.timed
         }
         found = [*_flaws(evidence, settled, limits), *_invented(evidence)]
+        is_marked = any(it.final for it in samples(history.operations))
+        if not is_marked and only_lack_data(found):
+            # Without final reads the keys have no common end, so each one is judged alone.
+            keys = by_key(history.operations)
+            settled = {key: some for key, some in settled.items() if not is_catching_up(keys[key])}
+            found = [*_flaws(evidence, settled, limits), *_invented(evidence)]
         nodes = evidence.nodes or {it.node or it.who for it in history.operations}
         compared = sum(len(it) >= min(2, len(nodes)) for it in last.values())
         doubt = None if compared else "no key was read at two replicas after its last write"
@@ -65,7 +71,7 @@ class EventualCheck:
             )
         scope = f"the last reads of {counted(compared, 'key')}"
         result = result_of(self.name, found, scope, doubt, {"keys": compared})
-        return unless_catching_up(result, history)
+        return unless_catching_up(result, history) if is_marked else result
 
 
 def _flaws(

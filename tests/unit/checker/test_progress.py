@@ -45,6 +45,9 @@ def test_a_recorded_set(reads, verdict):
     rows = [(element, 0, Call("add", "k", element), None) for element in (1, 2, 3)]
     rows += [(second, 1, Call("read", "k"), answer) for second, answer in reads.items()]
     assert verdict_of("eventual", rows) is verdict
+    later = [(70, 2, Call("add", "other", 1), None), (85, 2, Call("read", "other"), ())]
+    later.append((86, 2, Call("read", "other"), (1,)))
+    assert verdict_of("eventual", rows + later) is verdict
 
 
 @pytest.mark.parametrize(
