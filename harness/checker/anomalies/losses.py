@@ -10,6 +10,13 @@ this key. There are two cases:
 * If a history does not name its nodes, the read that began last counts, together with all reads
   that overlap it. Jepsen's ``set-full`` does the same.
 
+**Promises that allow old reads.** Here only final reads prove a loss. A recorded history may not
+mark them, and nothing in it shows whether its test had let the replicas catch up. So the user says
+whether the *last reads* of the keys (:func:`latest_at_each_node`) are final, and the check asks if
+the verdict depends on it. One kind of loss needs no answer, because a replica that is behind lacks
+only the newest writes. An element is *overtaken* if no read has it, although the last reads have
+one that was added later. No other key has a part in any of this.
+
 **Lost, missing or stale.** Acknowledged data is *lost* if no read that counts returns it. It is
 *missing at some nodes* if only some of these reads return it, because the replicas differ or one is
 behind. If a read that does not count lacks data that was acknowledged before, it is a *stale read*.
@@ -35,21 +42,10 @@ from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
 
-READ_BACK = 3
-"""A client that reads all written keys after the last write is looking for lost data.
-
-This needs at least this number of keys, because with one or two, the usual examples of the weaker
-levels end in the same way. Beyond it, the number of keys changes nothing.
-"""
-
-LOAD_READS = 10
-"""With this number of earlier reads, the last reads may be just the end of the load."""
-
 CATCH_UP_NS = SECOND
 """A correct replica may be this far behind.
 
-If the promise allows old reads, a read that follows a write more closely proves no loss, unless it
-is marked as final.
+If a read follows an overtaken element more closely, it proves no loss, unless it is final.
 """
 
 FOR_GOOD = "gone for good"
@@ -103,6 +99,29 @@ def _last_of_each_node(reads: Sequence[Operation]) -> Sequence[Operation]:
         return reads
     last = {(read.node, read.call): read.index for read in reads}
     return reads if len(last) == len(reads) else having(reads, "index", [*last.values()])
+
+
+def latest_at_each_node(reads: Sequence[Operation]) -> list[Operation]:
+    """The read of each node that began last, and those that overlap it.
+
+    ``reads`` are answered, and in the order of their calls. Unnamed nodes count as one.
+    """
+    began = {read.node: read.start for read in reads}
+    return [read for read in reads if (read.end or 0) >= began[read.node]]
+
+
+def had_time(write: Operation, read: Operation, *, timed: bool) -> bool:
+    """Whether a correct replica had the time to get an acknowledged write before a read."""
+    return not timed or read.start - (write.end or 0) >= CATCH_UP_NS
+
+
+def question_of_last_reads(lack: str) -> str:
+    """The reason of an unknown verdict. ``lack`` says what the last reads lack."""
+    return (
+        f"{lack}. It is lost, or the node that answered is behind. Did the nodes have time to "
+        "catch up before the last reads of each key? If so, pass --last-reads final. Otherwise, "
+        "pass --last-reads ordinary"
+    )
 
 
 def successful(operations: Sequence[Operation]) -> Sequence[Operation]:

@@ -10,17 +10,22 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import replace
-from itertools import pairwise
 
-from harness.checker.anomalies.losses import CATCH_UP_NS, KINDS, READ_BACK, as_final
+from harness.checker.anomalies.losses import (
+    KINDS,
+    as_final,
+    had_time,
+    latest_at_each_node,
+    question_of_last_reads,
+    successful,
+)
 from harness.checker.anomalies.progress import unless_catching_up
-from harness.checker.anomalies.writes import WRITES, answered_reads
+from harness.checker.anomalies.results import of_key
+from harness.checker.anomalies.writes import answered_reads
 from harness.checker.checks import endings
 from harness.checker.checks.linearizability import check, with_violations
-from harness.checker.checks.stale_reads import delays
-from harness.checker.explain.phrases import tells_state
 from harness.checker.models.registry import ANY, loss_checks
-from harness.columns.selections import between, by_key
+from harness.columns.selections import by_key, samples
 from harness.core import findings
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
@@ -29,9 +34,6 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 COUNTING_S = 5.0
 """The time limit for counting losses if the verdict does not depend on them, in seconds."""
-
-PAUSE = 10
-"""A pause is long if it takes this many times as long as all earlier calls on its key."""
 
 _AT_EVERY_LEVEL = KINDS - {findings.MISSING}
 
@@ -51,29 +53,35 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
     """Adds the losses to the result of a level below linearizability.
 
     At these levels, a node may return old data. So data counts as lost only if no node returns it.
-    If a node that may have it was not asked, the verdict is unknown.
+    The verdict is unknown if a node that may have it was not asked, or if it depends on whether the
+    last reads are final.
     """
-    operations = evidence.history.operations
-    if evidence.nodes:
-        proven = _asked_everywhere(operations, {*evidence.nodes})
+    history = evidence.history
+    operations = history.operations
+    is_marked = evidence.last_reads != "final" and (
+        bool(evidence.nodes) or any(it.final for it in samples(operations))
+    )
+    if is_marked:
+        proven = _asked_everywhere(operations, {*evidence.nodes} or _named_nodes(operations))
     else:
-        operations, proven = _with_final_reads(operations)
-        proven -= _usual_delays(operations)
-        if evidence.history.timed and not any(it.final for it in evidence.history.operations):
-            proven -= _too_early(evidence, operations, proven, limits)
+        operations = _with_last_reads_as_final(operations)
+        proven = {
+            key
+            for key, some in by_key(operations).items()
+            if evidence.last_reads == "final" or _has_overtaken(some, timed=history.timed)
+        }
     results = _checked(evidence, operations, proven, limits)
     if anomalies := (*_first(results, _AT_EVERY_LEVEL), *result.anomalies):
         broken = with_violations(result, anomalies)
-        return broken if result.anomalies else unless_catching_up(broken, evidence.history)
+        return broken if result.anomalies or not is_marked else unless_catching_up(broken, history)
     if result.verdict is not Verdict.VALID:
         return result
-    unproven = {it.call.key for it in operations if it.final} - proven
-    for other in results + _checked(evidence, operations, unproven, limits):
-        if any(it.kind in _AT_EVERY_LEVEL for it in other.anomalies):
-            words = (
-                "the last reads lack data that was written before. It is lost, or the node that "
-                "answered is behind. At the end, wait and then read each key from every node"
-            )
+    if is_marked or evidence.last_reads is None:
+        unproven = {it.call.key for it in operations if it.final} - proven
+        results += _checked(evidence, operations, unproven, limits)
+    for other in results:
+        if losses := _first([other], _AT_EVERY_LEVEL):
+            words = _why_unproven(losses[0].key, is_marked=is_marked)
             return replace(result, verdict=Verdict.UNKNOWN, reason=words)
         if other.limit is not None:
             words = f"it was not decided whether data is lost (limit: {other.limit})"
@@ -92,28 +100,13 @@ def _checked(
     return counted if found else [*counted, _by_model(part, limits)]
 
 
-def _too_early(
-    evidence: Evidence, operations: Sequence[Operation], keys: Set[Value], limits: Limits
-) -> set[Value]:
-    """The keys whose last read may lack only what a correct replica has not got yet.
-
-    Such a key shows no loss if its recent writes count as unanswered, and no recent read saw them.
-    """
-    last = {it.call.key: it for it in operations if it.final and it.outcome is Outcome.OK}
-    settled: list[Operation] = []
-    recent: set[Value] = set()
-    for it in operations:
-        read = last.get(it.call.key)
-        if read is None or it is read or it.end is None or read.start - it.end >= CATCH_UP_NS:
-            settled.append(it)
-        elif it.outcome is Outcome.OK and not tells_state(it):
-            settled.append(replace(it, outcome=Outcome.INFO, end=None))
-            recent.add(it.call.key)
-        elif it.call.f not in PLAIN_READS:
-            settled.append(it)
-    results = _checked(evidence, settled, recent & keys, limits) if recent & keys else []
-    anomalies = (it for result in results for it in result.anomalies)
-    return recent - {it.key for it in anomalies if it.kind in _AT_EVERY_LEVEL}
+def _why_unproven(key: Value, *, is_marked: bool) -> str:
+    if is_marked:
+        return (
+            "the last reads lack data that was written before. It is lost, or the node that "
+            "answered is behind. At the end, wait and then read each key from every node"
+        )
+    return question_of_last_reads(f"the last reads{of_key(key)} lack data that was written before")
 
 
 def _first(results: Sequence[CheckResult], kinds: Set[str]) -> Sequence[Anomaly]:
@@ -165,61 +158,36 @@ def _asked_everywhere(operations: Sequence[Operation], nodes: Set[str | None]) -
     return {key for key, reads in asked if {it.node for it in reads} >= nodes - refusing}
 
 
-def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operation], set[Value]]:
-    """Finds the final reads of a history that is not from a run. They began after all changes.
-
-    A single old read of a register is no final read, because the history may simply end with it. If
-    the test paused for long, only the reads after the pause are final.
-
-    Returns:
-        The operations with the process numbers of final reads, and the keys for which these reads
-        can prove a loss.
-    """
-    changes = [it for it in operations if not _observes(it)]
-    last = max((it.end or it.start for it in changes), default=-1)
-    since = {key: _after_pauses(some, last) for key, some in by_key(operations).items()}
-    late = [it for it in operations if it.start > since[it.call.key]]
-    reads = by_key([it for it in late if it.outcome is Outcome.OK])
-    final = proven = {key for key, some in reads.items() if len({it.process for it in some}) > 1}
-    changed = {it.call.key for it in changes if it.outcome is Outcome.OK}
-    registers = all(it.call.f in WRITES for it in changes)
-    if changed <= reads.keys() and (len(changed) >= READ_BACK or not registers):
-        final = changed | final
-        if not any(_observes(it) and it.start <= since[it.call.key] for it in operations):
-            # The test reads only to find lost data, as Jepsen's test of sets does.
-            proven = final
-    operations = [
-        as_final(it) if it.start > since[it.call.key] and it.call.key in final else it
-        for it in operations
-    ]
-    if nodes := {it.node for it in operations} - {None}:
-        proven = _asked_everywhere(operations, nodes)
-    return operations, proven
+def _named_nodes(operations: Sequence[Operation]) -> set[str | None]:
+    return {it.node for it in operations if it.node is not None}
 
 
-def _after_pauses(operations: Sequence[Operation], last: int) -> int:
-    """The time ``last``, or the last later call of a key that a long pause follows."""
-    for one, two in pairwise(between(operations, "start", low=last + 1)):
-        if two.start - one.start > PAUSE * (one.start - operations[0].start):
-            last = one.start
-    return last
+def _with_last_reads_as_final(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Marks the last reads of each key, if they began after its last acknowledged change."""
+    last: set[int] = set()
+    for done in by_key(successful(operations)).values():
+        since = max((it.end or 0 for it in done if not _observes(it)), default=-1)
+        reads = [it for it in done if _observes(it) and it.start > since]
+        last.update(it.index for it in latest_at_each_node(reads))
+    return [as_final(it) if it.index in last else it for it in operations]
 
 
-def _usual_delays(operations: Sequence[Operation]) -> set[Value]:
-    """The registers whose final reads are not further behind than some earlier read was.
+def _has_overtaken(operations: Sequence[Operation], *, timed: bool) -> bool:
+    """Whether the last reads of a set or a list, at all of its nodes, prove a loss."""
+    reads = [it for it in answered_reads(operations) if isinstance(it.result, tuple)]
+    last = [it for it in reads if it.final]
+    if not last or not _asked_everywhere(operations, _named_nodes(operations)):
+        return False
+    additions = [it for it in successful(operations) if not _observes(it)]
+    at_end = _elements(last)
+    ever = _elements(reads)
+    newest = max((it.start for it in additions if it.call.value in at_end), default=-1)
+    unread = (it for it in additions if it.call.value not in ever)
+    return any((it.end or 0) < newest and had_time(it, last[-1], timed=timed) for it in unread)
 
-    Such a history may have ended before the nodes had the last writes.
-    """
-    if any(it.call.f not in PLAIN_READS | WRITES for it in operations):
-        return set()
-    behind: dict[Value, int] = {}
-    usual = -1
-    for key, some in by_key(operations).items():
-        found = delays(some)
-        written = max((it.end or it.start for it in some if it.call.f in WRITES), default=0)
-        usual = max(usual, *(-1 if it.final else found.get(it.index, -1) for it in some))
-        behind[key] = max(found.get(it.index, it.start - written) if it.final else 0 for it in some)
-    return {key for key, delay in behind.items() if delay <= usual}
+
+def _elements(reads: Sequence[Operation]) -> set[Value]:
+    return {element for it in reads if isinstance(it.result, tuple) for element in it.result}
 
 
 def _observes(operation: Operation) -> bool:

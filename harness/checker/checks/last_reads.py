@@ -1,17 +1,11 @@
 """Finds lost data in recorded transactions, whose final reads are not marked as those of runs are.
 
-The last reads of a key are those that began after its last commit. Most levels allow them to return
-old data. So a write that all of them lack is lost only if a slow replica is no likely explanation.
-
-After the replicas have had time to catch up, the write is lost if these reads have a later append,
-or if two clients read at all nodes after all changes. The latter needs times, because only they
-rule out a slow replica. If one can explain the reads, the verdict is INCONCLUSIVE. One client's
-stale read passes if it is just the end of a load with stale reads. Keys without stale reads are no
-part of this load, so their number does not matter. A single old read of a register also passes,
-unless the test reads several keys at its end.
+Most levels allow a read to return old data. So a commit that the last reads of its key lack is lost
+only if the user says that they are final, or if it is overtaken
+(:mod:`harness.checker.anomalies.losses`). Without the user's answer, the verdict is unknown.
 
 A transaction without an answer has committed if a read shows one of its writes. If the last reads
-lack another one, the verdict is INCONCLUSIVE.
+lack another one, they prove a loss only if the user says that they are final.
 """
 
 from __future__ import annotations
@@ -19,22 +13,20 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import takewhile
 from math import inf
 from typing import NamedTuple
 
-from harness.checker.anomalies.losses import CATCH_UP_NS, LOAD_READS, READ_BACK, successful
+from harness.checker.anomalies.losses import had_time, latest_at_each_node, question_of_last_reads
 from harness.checker.anomalies.results import counted
 from harness.checker.checks.isolation import check_isolation
 from harness.checker.transactions.analysis import Violation
 from harness.checker.transactions.behind import behind_at_end
 from harness.checker.transactions.explain import Proof
-from harness.checker.transactions.freshness import first_witnesses, lagging_keys
+from harness.checker.transactions.freshness import first_witnesses
 from harness.checker.transactions.minimize import Part
 from harness.checker.transactions.steps import WRITES, list_of, steps_of, with_steps
 from harness.checker.transactions.table import Transactions, transactions_of
 from harness.columns.arrays import Numbers, numbers
-from harness.columns.lazy import np
 from harness.columns.selections import Columns, samples
 from harness.core import findings
 from harness.core.history.steps import READING, as_steps
@@ -42,7 +34,6 @@ from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.transactions import LIST_APPEND, READ, TXN, Step
-from harness.core.units import SECOND
 from harness.core.util.gc_control import gc_disabled
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult, Verdict, plain_result
@@ -73,10 +64,11 @@ class RecordedIsolationCheck:
             lists = model == LIST_APPEND
             table = transactions_of(history.operations, LIST_APPEND if lists else None)
             gaps = []
-            if not any(op.final for op in samples(history.operations)):
+            is_marked = any(op.final for op in samples(history.operations))
+            if evidence.last_reads == "final" or not is_marked:
                 gaps = _gaps(history, _Commits(table, {}))
             gaps = gaps or _half_visible(history, table)
-        if lost := [it for it in gaps if it.proven]:
+        if lost := [it for it in gaps if it.proven or evidence.last_reads == "final"]:
             shown = lost[0].anomaly(lists=lists)
             count = counted(len(lost), str(findings.kind_of(shown.kind)))
             return replace(
@@ -93,14 +85,14 @@ class RecordedIsolationCheck:
                 limit=None,
                 strength=replace(result.strength, anomaly=None),
             )
-        for (writer, (_, key, value)), *_ in gaps:
-            words = (
-                f"{result.reason}. But the last reads of key {show(key)} lack {show(value)}, which "
-                f"event {writer.index} committed. It is lost, or the node that answered is behind. "
-                "At the end, wait and then read each key from every node"
-            )
-            return replace(result, verdict=Verdict.UNKNOWN, reason=words)
-        return result
+        if not gaps or evidence.last_reads == "ordinary":
+            return result
+        writer, (_, key, value) = gaps[0].write
+        question = question_of_last_reads(
+            f"the last reads of key {show(key)} lack {show(value)}, which event {writer.index} "
+            "committed"
+        )
+        return replace(result, verdict=Verdict.UNKNOWN, reason=f"{result.reason}. But {question}")
 
 
 def all_reads_failed(history: History) -> bool:
@@ -111,10 +103,6 @@ def all_reads_failed(history: History) -> bool:
 
 
 _Access = tuple[Operation, Step]
-
-
-def _clients(reads: Sequence[_Access]) -> set[int]:
-    return {it.process for it, _ in reads}
 
 
 class _Gap(NamedTuple):
@@ -149,9 +137,11 @@ class _Key:
         return _Key(writes, self.reads, settled=len(writes) == len(self.writes))
 
     def last(self) -> Sequence[_Access]:
-        """The reads that began after the last commit."""
+        """The last reads of each node, if they began after the last commit."""
         since = max((it.end for it, _ in self.writes if it.end is not None), default=inf)
-        return [it for it in self.reads if it[0].start > since]
+        after = [it for it in self.reads if it[0].start > since]
+        latest = {it.index for it in latest_at_each_node([reader for reader, _ in after])}
+        return [it for it in after if it[0].index in latest]
 
     def lacking(self, last: Sequence[_Access], *, lists: bool) -> Iterator[tuple[_Access, bool]]:
         """The commits that these reads lack, and whether the reads have a later one."""
@@ -193,17 +183,16 @@ class _Commits:
             else:
                 yield it
 
-    def last_commit(self) -> int:
-        """The end of the last commit that has a write."""
-        table = self.table
-        owners = table.owner[table.is_write & table.calls.acknowledged[table.owner]]
-        (last,) = self.operations(owners[[table.calls.end[owners].argmax()]])
-        return last.end or 0
-
 
 def _gaps(history: History, commits: _Commits) -> list[_Gap]:
-    keys = _suspects(commits)
-    return [*_Ending(history, commits, keys).gaps(keys.values())] if keys else []
+    """The commits that the last reads of their keys lack."""
+    gaps = []
+    for key in _suspects(commits).values():
+        last = key.last()
+        for write, overtaken in key.lacking(last, lists=commits.table.lists is not None):
+            is_proven = overtaken and had_time(write[0], last[-1][0], timed=history.timed)
+            gaps.append(_Gap(write, last[-1], is_proven))
+    return gaps
 
 
 def _half_visible(history: History, table: Transactions) -> list[_Gap]:
@@ -231,72 +220,3 @@ def _suspects(commits: _Commits) -> Mapping[Value, _Key]:
     return {
         name: it for name, it in found if it.last() and any(it.lacking(it.reads[-1:], lists=lists))
     }
-
-
-class _Ending:
-    """The end of a history of transactions. Its *load* is that of the keys with stale reads."""
-
-    def __init__(self, history: History, commits: _Commits, suspects: Iterable[Value]) -> None:
-        table, calls = commits.table, commits.table.calls
-        self._history, self._lists = history, table.lists is not None
-        done = successful(samples(history.operations))
-        self._nodes = {it.node for it in done if any(step[0] == READ for step in steps_of(it))}
-        self._nodes.discard(None)
-        is_lagging = lagging_keys(table)
-        is_lagging[[table.key_numbers[it] for it in suspects]] = True
-        load = is_lagging[table.key]
-        self._quiet = commits.last_commit()
-        self._began = table.operations[int(table.owner[load].min())].start
-        is_commit = load & table.is_write & calls.acknowledged[table.owner]
-        is_late = calls.start[table.owner] > calls.end[table.owner[is_commit]].max()
-        reads = load & ~table.is_write
-        self._has_load = len(np.unique(table.owner[reads & ~is_late])) >= LOAD_READS
-        is_final = ~table.is_write & (calls.start[table.owner] > self._quiet)
-        read_at_end = np.intersect1d(table.key[is_final], table.key[table.is_write])
-        self._read_back = len(np.unique(table.key[reads & is_late])) == is_lagging.sum() and (
-            self._lists or len(read_at_end) >= READ_BACK
-        )
-
-    def gaps(self, keys: Iterable[_Key]) -> Iterator[_Gap]:
-        """The writes that are lost, or may be."""
-        for key in keys:
-            last = key.last()
-            yield from [*self._never_read(key, last)] or self._vanished(key, last)
-
-    def _never_read(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
-        """The writes that none of the last reads has."""
-        final = [it for it in last if it[0].start > self._quiet]
-        everywhere, clients = self._are_everywhere(final), (_clients(final), _clients(last))
-        for write, overtaken in key.lacking(last, lists=self._lists):
-            old = self._is_old(write[0], last[-1][0], overtaken=overtaken)
-            several = len(clients[old]) > 1
-            is_unusual = old and (self._lists or self._has_load)
-            if overtaken or several or self._read_back or is_unusual:
-                settled = old and self._has_caught_up(write[0], last[-1][0])
-                is_proven = overtaken or (everywhere and self._history.timed)
-                yield _Gap(write, last[-1], settled and is_proven)
-
-    def _vanished(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
-        """The writes that were still there after the last commit, and then no longer."""
-        same = [*takewhile(lambda it: it[1] == last[-1][1], reversed(last))]
-        if len(same) < len(last) and self._are_everywhere(same):
-            for write, _ in key.lacking(same, lists=self._lists):
-                if self._is_old(write[0], last[-1][0], overtaken=True):
-                    settled = self._has_caught_up(write[0], last[-1][0])
-                    is_proven = _clients(same) == _clients(last) and self._history.timed
-                    yield _Gap(write, last[-1], settled and is_proven)
-
-    def _are_everywhere(self, reads: Sequence[_Access]) -> bool:
-        return len(_clients(reads)) > 1 and self._nodes <= {it.node for it, _ in reads}
-
-    def _has_caught_up(self, writer: Operation, reader: Operation) -> bool:
-        """Whether a correct replica had the time to get a commit before a read."""
-        return not self._history.timed or reader.start - (writer.end or 0) >= CATCH_UP_NS
-
-    def _is_old(self, writer: Operation, reader: Operation, *, overtaken: bool) -> bool:
-        """Whether a read came too long after a commit to be just the end of a load."""
-        age = reader.start - (writer.end or 0)
-        half = (reader.start - self._began) // 2
-        return not self._has_load or age > (
-            min(SECOND, half) if overtaken and self._history.timed else half
-        )

@@ -1,29 +1,12 @@
-"""Finds the keys with stale reads, and the unanswered transactions that a read has shown."""
+"""Finds the unanswered transactions that a read has shown."""
 
 from __future__ import annotations
 
 from harness.checker.transactions.joins import Index, padded
 from harness.checker.transactions.table import Answers, Transactions
-from harness.columns.arrays import Flags, Numbers, grouped, highest_before, ranked
+from harness.columns.arrays import Numbers, grouped
 from harness.columns.lazy import np
 from harness.core.units import FOREVER
-
-
-def lagging_keys(table: Transactions) -> Flags:
-    """For each key, whether a read lacks a commit that had ended before the read began."""
-    times, count = ranked(np.append(table.calls.start, table.calls.end))
-    start, end = (it[table.owner] for it in np.split(times, 2))
-    commits, reads = table.is_write & table.calls.acknowledged[table.owner], ~table.is_write
-    if table.lists is not None:
-        brought, seen = _places(table, table.lists), table.lists.length - 1
-    else:
-        sources = Index(table.key[table.is_write], table.value[table.is_write])
-        brought, seen = start, padded(end[table.is_write])[sources.find(table.key, table.value)]
-    # Each key gets a range of its own, so that one pass serves all of them.
-    own = table.key * (max(count, int(brought.max(initial=0))) + 2)
-    due = highest_before((own + end)[commits], (own + brought)[commits], (own + start)[reads])
-    is_stale = due > (own + seen)[reads]
-    return np.bincount(table.key[reads][is_stale], minlength=len(table.key_codes)) > 0
 
 
 def first_witnesses(table: Transactions) -> dict[int, int]:

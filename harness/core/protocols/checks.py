@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from pathlib import Path
-from typing import Protocol
+from typing import Literal, Protocol, TypeAlias
 
 from harness.core.application import Application
 from harness.core.cluster.machine_clocks import MachineClock
@@ -17,6 +17,8 @@ from harness.core.operations import History, Operation
 from harness.core.plan import Plan
 from harness.core.service_events import ServiceEvent
 from harness.core.verdict import CheckResult
+
+LastReads: TypeAlias = Literal["final", "ordinary"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +82,8 @@ class Evidence:
     """The log file of each node."""
     copies: Copies | None = field(default=None, kw_only=True)
     """The copies of the acknowledged writes, if the disks have counted them."""
+    last_reads: LastReads | None = field(default=None, kw_only=True)
+    """What the last reads of each key in a recorded history are, if the user has said it."""
 
 
 class Checker(Protocol):

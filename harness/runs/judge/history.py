@@ -104,6 +104,8 @@ def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
     if judged.outcome is not RunOutcome.PASSED:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
+    # Another reading may have a violation if its last reads may show a loss.
+    choices = replace(choices, last_reads=choices.last_reads or "final")
     otherwise = partial(_outcome_otherwise, path=judged.path, recorded=recorded, choices=choices)
     if question := question_of_pass(recorded.doubts_of_pass(), otherwise):
         return judged.undecided(question)
@@ -439,7 +441,7 @@ def _judge_as(
                 )
     if name == "multi-register":
         _require_same_writes(history)
-    evidence = Evidence(history=history, nodes=recorded.header.nodes, model=model)
+    evidence = Evidence(history, recorded.header.nodes, model, last_reads=choices.last_reads)
     promise = choices.promise or LINEARIZABLE
     levels: When = "never" if choices.verdict_only else "unless lost"
     linearizability = LinearizabilityCheck(

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.core.clients.user_code import returned, with_place
 from harness.core.errors import UsageError
-from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.protocols import Checker, Evidence, LastReads, Limits
 from harness.core.results.extras import is_strict
 from harness.core.results.outcome import RunOutcome
 from harness.core.run import Ending, RunRecord
@@ -38,6 +38,7 @@ class Choices:
     promise: str | None = None
     verdict_only: bool = False
     meanings: Meanings = NO_MEANINGS
+    last_reads: LastReads | None = None
 
     def flags(self) -> dict[str, str]:
         """The flags and values of a command with these choices. Defaults are left out."""
@@ -51,6 +52,7 @@ class Choices:
             "--format": self.format,
             "--map": str(self.meanings),
             "--promise": self.promise or "",
+            "--last-reads": self.last_reads or "",
             "--engine": self.engine,
             "--timeout": f"{self.limits.time_s:f}".rstrip("0").rstrip("."),
             "--memory": str(self.limits.memory_bytes) if rest else f"{megabytes}M",

@@ -76,7 +76,8 @@ def judge_transactions(
 
     def judged_as(reading: History, *, repeats: bool = True) -> Judged:
         checker = RecordedIsolationCheck(level, repeats)
-        results = run_timed([checker], Evidence(reading, recorded.header.nodes, model), choices)
+        evidence = Evidence(reading, recorded.header.nodes, model, last_reads=choices.last_reads)
+        results = run_timed([checker], evidence, choices)
         other = replace(recorded, history=reading)
         return judged_history(path, other, model, results, model_given=choices.model is not None)
 

@@ -31,7 +31,7 @@ def final(*values, key="x"):
     return [read(FIRST_FINAL + at, value, key, NODES[at]) for at, value in enumerate(values)]
 
 
-def judged(level, steps, model="register", nodes=(), apart=2 * SECOND):
+def judged(level, steps, model="register", nodes=(), apart=2 * SECOND, last_reads=None):
     """Checks operations that began ``apart`` from each other. None is a pause."""
     operations = [
         Operation(at, process, call, outcome, apart * at, end, result, node=node)
@@ -39,7 +39,8 @@ def judged(level, steps, model="register", nodes=(), apart=2 * SECOND):
         for process, call, outcome, result, node in ([step] if step else [])
         for end in [None if outcome is Outcome.INFO else apart * at + apart // 2]
     ]
-    return CHECKERS[level].check(Evidence(History(operations), nodes, model), Limits())
+    evidence = Evidence(History(operations), nodes, model, last_reads=last_reads)
+    return CHECKERS[level].check(evidence, Limits())
 
 
 @pytest.mark.parametrize(
@@ -81,7 +82,7 @@ def test_a_dirty_read_is_found_although_followers_refuse(level):
 )
 def test_losses_are_found_with_every_model(level, model, changes, old, new):
     steps = [*(change(*it) for it in changes), read(1, old)]
-    found = judged(level, [*steps, read(2, old)], model)
+    found = judged(level, [*steps, read(2, old)], model, last_reads="final")
     assert found.anomalies[0].kind in findings.VIOLATES_EVERY_LEVEL
     assert judged(level, [*steps, read(2, new)], model).verdict is Verdict.VALID
 
@@ -92,62 +93,68 @@ ADDED = [change("add", 1), change("add", 2)]
 AT_N1 = [change("write", value, node="n1") for value in (1, 2)]
 
 
+def verdicts(level, steps, model="register", apart=2 * SECOND):
+    """The verdicts without an answer, for final last reads, and for ordinary ones."""
+    answers = (None, "final", "ordinary")
+    return [judged(level, steps, model, apart=apart, last_reads=it).verdict for it in answers]
+
+
+ASKS = [Verdict.UNKNOWN, Verdict.INVALID, Verdict.VALID]
+PASSES = [Verdict.VALID] * 3
+LOST = [Verdict.INVALID] * 3
+OTHERS_ADD = (3, *change("add", 2)[1:])
+
+
 @pytest.mark.parametrize(
-    ("model", "steps", "verdict"),
+    ("model", "steps", "expected"),
     [
-        ("register", [change("write", 1), read(1, None)], Verdict.VALID),
-        ("register", WRITTEN + READ_BACK, Verdict.INVALID),
-        ("register", WRITTEN + READ_BACK[1:], Verdict.VALID),
-        ("register", [read(1, None, "a"), *WRITTEN, *READ_BACK], Verdict.UNKNOWN),
-        ("set", [*ADDED, read(1, (1,))], Verdict.INVALID),
-        ("set", [read(1, ()), *ADDED, read(1, (1,))], Verdict.UNKNOWN),
-        ("register", [*AT_N1, read(1, 1, node="n1"), read(2, 1, node="n2")], Verdict.INVALID),
-        ("register", [*AT_N1, read(1, 1, node="n2"), read(2, 1, node="n2")], Verdict.UNKNOWN),
+        ("register", [change("write", 1), read(1, None)], ASKS),
+        ("register", [change("write", 1), read(1, None), read(1, 1)], PASSES),
+        ("register", [change("write", 1), read(1, None), change("write", 2)], PASSES),
+        ("register", [change("write", 1), read(1, None), change("write", 2, "y")], ASKS),
+        ("register", [change("write", 1), read(0, 1), read(1, None), read(2, None)], ASKS),
+        ("register", WRITTEN + READ_BACK, ASKS),
+        ("register", WRITTEN + READ_BACK[1:], ASKS),
+        ("register", [read(1, None, "a"), *WRITTEN, *READ_BACK], ASKS),
+        ("register", [*AT_N1, read(1, 1, node="n1"), read(2, 1, node="n2")], ASKS),
+        ("register", [*AT_N1, read(1, 2, node="n1"), read(2, 1, node="n2")], PASSES),
+        ("register", [*AT_N1, read(1, 2, node="n2"), read(2, 1, node="n2")], ASKS),
+        ("counter", [*ADDED, read(1, 1)], ASKS),
+        ("set", [*ADDED, read(1, (1,))], ASKS),
+        ("set", [ADDED[0], OTHERS_ADD, read(1, (2,))], LOST),
     ],
 )
-def test_the_final_reads_of_recorded_histories(level, model, steps, verdict):
-    assert judged(level, steps, model).verdict is verdict
+def test_the_last_reads_of_recorded_histories(level, model, steps, expected):
+    assert verdicts(level, steps, model) == expected
 
 
-@pytest.mark.parametrize("keys", [3, 4, 100])
-def test_the_number_of_keys_that_are_read_back_does_not_matter(level, keys):
-    writes = [change("write", 1, key) for key in range(keys)]
-    reads = [read(1, 1 if key else None, key) for key in range(keys)]
-    assert judged(level, writes + reads).verdict is Verdict.INVALID
-    assert judged(level, writes + reads[:-1]).verdict is Verdict.VALID
+def test_the_question_names_the_key_and_both_answers(level):
+    reason = judged(level, WRITTEN + READ_BACK).reason
+    assert "reads of b" in reason
+    assert "--last-reads final" in reason
+    assert "--last-reads ordinary" in reason
 
 
-def test_a_history_may_end_while_nodes_are_as_far_behind_as_before(level):
-    before = [change("write", 1), *[read(1, None)] * 3, read(1, 1), change("write", 2)]
-    assert judged(level, [*before, read(1, 1), read(2, 1)]).verdict is Verdict.UNKNOWN
-    assert judged(level, [*before, *[read(1, 1), read(2, 1)] * 2]).verdict is Verdict.INVALID
-
-
-def test_only_the_reads_after_a_long_pause_are_final(level):
-    before, after = [change("write", 1), read(0, 1)], [read(1, None), read(2, None)]
-    assert judged(level, before + after).verdict is Verdict.VALID
-    assert judged(level, [*before, *[None] * 100, *after]).verdict is Verdict.INVALID
-
-
-def test_the_end_of_a_load_proves_no_loss(level):
-    load, last = [*[read(1, None)] * 10, change("write", 1)], [read(1, None), read(2, None)]
-    assert judged(level, load + last, apart=SECOND // 10).verdict is Verdict.UNKNOWN
-    assert (
-        judged(level, [*load, *[None] * 20, *last], apart=SECOND // 10).verdict is Verdict.INVALID
-    )
+def test_a_pause_does_not_make_reads_final(level):
+    steps = [change("write", 1), read(0, 1), *[None] * 100, read(1, None), read(2, None)]
+    assert verdicts(level, steps) == ASKS
 
 
 @pytest.mark.parametrize(
     ("model", "f", "old"), [("register", "write", 1), ("set", "add", (1,)), ("counter", "add", 1)]
 )
-def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(level, model, f, old):
-    steps = [change(f, 1), change(f, 2), read(1, old), read(2, old)]
-    assert judged(level, steps, model, apart=SECOND // 500).verdict is Verdict.UNKNOWN
-    assert judged(level, steps, model).verdict is Verdict.INVALID
-    marked = [*steps[:2], read(FIRST_FINAL, old), read(FIRST_FINAL + 1, old)]
-    assert judged(level, marked, model, apart=SECOND // 500).verdict is Verdict.INVALID
+def test_marked_reads_need_no_answer(level, model, f, old):
+    steps = [change(f, 1), change(f, 2), read(FIRST_FINAL, old), read(FIRST_FINAL + 1, old)]
+    assert verdicts(level, steps, model, apart=SECOND // 500) == LOST
+
+
+@pytest.mark.parametrize(("node", "apart"), [("n1", SECOND // 500), ("n2", 2 * SECOND)])
+def test_an_overtaken_element_may_be_on_its_way_or_at_another_node(level, node, apart):
+    steps = [change("add", 1, node="n1"), OTHERS_ADD, read(1, (2,), node=node)]
+    keeps_order_of_writes = level == "ordered-sequential"
+    assert verdicts(level, steps, "set", apart) == (LOST if keeps_order_of_writes else ASKS)
 
 
 def test_a_recent_write_does_not_hide_an_old_loss(level):
-    steps = [change("add", 1), *[None] * 20, change("add", 2), read(1, ()), read(2, ())]
-    assert judged(level, steps, "set", apart=SECOND // 10).verdict is Verdict.INVALID
+    steps = [ADDED[0], OTHERS_ADD, *[None] * 20, change("add", 3), read(1, (2,))]
+    assert verdicts(level, steps, "set", apart=SECOND // 10) == LOST

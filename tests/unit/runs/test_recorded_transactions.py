@@ -42,9 +42,10 @@ def ending(request, tmp_path, monkeypatch):
     if request.param == "edn":
         monkeypatch.setattr(selections, "SHORT", 0)
 
-    def of(records, promise=None, model=None):
+    def of(records, promise=None, model=None, last_reads=None):
         (tmp_path / "history").write_text(text_of([*records], request.param))
-        return judge(tmp_path / "history", Choices(model, promise=promise)).record.ending
+        choices = Choices(model, promise=promise, last_reads=last_reads)
+        return judge(tmp_path / "history", choices).record.ending
 
     return of
 
@@ -63,7 +64,7 @@ def ending(request, tmp_path, monkeypatch):
         (f"{LOAD}; x+1; x:null; x:null", SI, 4, "or the node that answered is behind"),
         ("x+1; x:[1]; x:null; x:null", SI, 4, "lack 1"),
         ("x+1; x+2; x:[1]", SI, 4, "lack 2, which event 2 committed"),
-        (f"{LOAD}; x+1; x:null", SI, 0, "stale read"),
+        (f"{LOAD}; x+1; x:null", SI, 4, "is behind"),
         (f"{UNRELATED}; x+1; x:null", SI, 4, "is behind"),
         ("?x+1 y+1; x:[1]; y:null", SI, 4, "y lack 1"),
         ("x+1; x:null; x:null; x:[1]", SI, 0, "stale read"),
@@ -143,13 +144,27 @@ def test_two_clients_of_one_node_prove_no_loss(ending):
 
 @pytest.mark.parametrize(
     "lines",
-    ["x+1; x:[]; x:[]", "x=1; x=2; x:1; x:1", "x+1; 1@x:[1]; 1@x:[]; x:[]", "x+1; x+2; x:[2]"],
+    ["x+1; x:[]; x:[]", "x=1; x=2; x:1", "x+1; 1@x:[1]; 1@x:[]; x:[]", "?x+1 y+1; x:[1]; y:null"],
 )
+def test_the_user_says_whether_the_last_reads_are_final(ending, lines):
+    asked = ending(events(lines), SI)
+    assert asked.exit_code == 4
+    for answer, code in (("final", 1), ("ordinary", 0)):
+        assert f"--last-reads {answer}" in asked.sentence
+        assert ending(events(lines), SI, last_reads=answer).exit_code == code
+
+
+def test_a_commit_that_one_node_still_has_is_not_lost(ending):
+    some = enumerate(events("x+1; x:[1]; x:null"))
+    records = [it | {"node": "n2" if at > 3 else "n1"} for at, it in some]
+    assert ending(records, SI, last_reads="final").exit_code == 0
+
+
 @pytest.mark.parametrize(("apart_ns", "code"), [(10**6, 4), (10**9, 1)])
-def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(ending, lines, apart_ns, code):
+def test_a_replica_that_is_milliseconds_behind_has_lost_nothing(ending, apart_ns, code):
     timed = (
         it | {"time": (1_700_000_000 * 10**9) + at * apart_ns}
-        for at, it in enumerate(events(lines))
+        for at, it in enumerate(events("x+1; x+2; x:[2]"))
     )
     assert ending(timed, SI).exit_code == code
 
