@@ -144,12 +144,13 @@ def _group(
 _ALONE = ""
 """Each kind of such a group is a family of its own."""
 
-LOST_ELEMENT, LOST_WRITE, LOST_ADDITION, LOST_MONEY = _group(
+LOST_ELEMENT, LOST_WRITE, LOST_PART, LOST_ADDITION, LOST_MONEY = _group(
     Severity.LOST,
     Family.LOST,
     "lost data",
     ("lost element", "An acknowledged element is in none of the final reads."),
     ("lost write", "The final reads return a value that an acknowledged write had replaced."),
+    ("lost part", "An unanswered transaction was read, but the final reads lack a part of it."),
     ("lost addition", "The final value of a counter is lower than its acknowledged additions."),
     ("lost money", "The final balances add up to less than the accounts began with."),
 )

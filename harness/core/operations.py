@@ -426,10 +426,12 @@ class Versions:
         expected: the operation was to succeed only if the object had this version. None if there
             was no such condition.
         found: the version of the value that the operation returned or wrote.
+        counts_apart: whether ``expected`` is of another counter than the versions in answers.
     """
 
     expected: int | str | None = None
     found: int | str | None = None
+    counts_apart: bool = False
 
 
 class Compact(Sequence[Operation]):
@@ -462,6 +464,8 @@ class History:
             overlap.
         completions_only: whether the file has no calls. All operations overlap here too, but only
             the strong session levels keep the order of each process.
+        marked_final: the ``index`` of each operation with Jepsen's ``:final? true``. Such a read
+            keeps its process, because it continues the session of its client.
     """
 
     operations: Sequence[Operation]
@@ -471,6 +475,7 @@ class History:
     sums: Mapping[int, int] = field(default_factory=dict)
     sessions_only: bool = False
     completions_only: bool = field(default=False, repr=False)
+    marked_final: frozenset[int] = field(default=frozenset(), repr=False)
 
     def __len__(self) -> int:
         return len(self.operations)

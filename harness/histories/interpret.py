@@ -88,6 +88,7 @@ class Interpretation:
             completions.name_unjudged_answers(calls)
         completions.drop_meaningless_values(calls)
         completions.take_tokens(calls, fields.names.get("token", "token"))
+        marked_final = frozenset() if calls.is_home_made else processes.take_final_marks(calls)
         other_fields.open_other_fields(calls, fields)
         if calls.is_home_made:
             other_fields.take_key(calls)
@@ -100,6 +101,7 @@ class Interpretation:
             sums=sums,
             sessions_only=name in _SESSIONS,
             completions_only=calls.completions_only and name not in _SESSIONS,
+            marked_final=marked_final,
         )
         if history.completions_only:
             words = "the calls are missing, so only the order within each process is known"

@@ -19,12 +19,16 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 def unless_catching_up(result: CheckResult, history: History) -> CheckResult:
     """Makes a result undecided if data is only missing, and the last reads were still gaining data.
 
-    This is only for promises that allow old data.
+    This is only for promises that allow old data. All keys count, because a run repeats the final
+    reads of all keys until the nodes have applied their logs.
     """
-    if not (
-        only_lack_data(result.anomalies) and history.timed and is_catching_up(history.operations)
-    ):
-        return result
+    if only_lack_data(result.anomalies) and history.timed and is_catching_up(history.operations):
+        return as_catching_up(result)
+    return result
+
+
+def as_catching_up(result: CheckResult) -> CheckResult:
+    """The result if the data that it lacks may still arrive."""
     words = (
         "the last reads lack acknowledged data, but the system was still catching up. Wait longer "
         "after the last write, in a run with a higher --recovery-timeout"

@@ -1,7 +1,8 @@
 """Writes and deletes that succeeded although the object did not have the version they required.
 
 Conditions and answers may count differently. For example, etcd compares the version of a key, but
-also returns the revision of the whole store. So the history must show that they count alike.
+also returns the revision of the whole store. So the operations of each key must show that they
+count alike.
 """
 
 from __future__ import annotations
@@ -45,26 +46,23 @@ class _Step(NamedTuple):
 
 
 def ignored_conditions(
-    keys: Sequence[Sequence[Operation]], versions: Mapping[int, Versions]
+    operations: Sequence[Operation], versions: Mapping[int, Versions]
 ) -> tuple[list[Anomaly], int]:
-    """Finds such changes. ``keys`` has the operations of each key that were not refused.
+    """Finds such changes. ``operations`` are those of one key that were not refused.
 
     Also returns the number of conditions that do not fit, but may count differently.
     """
-    steps = [step for operations in keys for step in _steps(operations, versions)]
-    numbers = (number for it in versions.values() for number in (it.expected, it.found))
-    counts = any(isinstance(it, int) and it for it in numbers)
+    steps = [*_steps(operations, versions)]
+    own = [versions.get(it.index, _NONE) for it in operations]
+    counts = any(isinstance(one, int) and one for it in own for one in (it.expected, it.found))
     creating = [it for it in steps if it.wrong and it.wanted in _ABSENT]
     replacing = [it for it in steps if it.wrong and it.wanted not in _ABSENT]
-    replacing += [it for some in keys for it in _replaced(some, versions)]
+    replacing += _replaced(operations, versions)
     replacing = [*{it.change.index: it for it in replacing}.values()]
-    done = (it.index for some in keys for it in some if it.end is not None)
-    conditions = sum(versions.get(it, _NONE).expected not in (None, *_ABSENT) for it in done)
-    right = sum(it.wanted == it.found for it in steps)
-    copied = all(_are_copied(it, versions) and _count_changes(it, versions) for it in keys)
-    alike = copied and (conditions == 1 or right > 0 or 2 * len(replacing) <= conditions)
+    alike = _are_copied(operations, versions) and _count_changes(operations, versions)
     # Numbers may be equal by chance, but texts may not.
-    alike = alike or (not counts and right >= len(replacing))
+    alike = alike or (not counts and any(it.wanted == it.found for it in steps))
+    alike = alike and not any(it.counts_apart for it in own)
     # In ZooKeeper, an object that exists may have version 0.
     certain = (replacing if alike else []) + ([] if counts else creating)
     return [*map(_anomaly, certain)], len(replacing) + len(creating) - len(certain)

@@ -55,9 +55,11 @@ class EventualCheck:
             if history.timed
         }
         found = [*_flaws(evidence, settled, limits), *_invented(evidence)]
-        is_marked = any(it.final for it in samples(history.operations))
-        if not is_marked and only_lack_data(found):
-            # Without final reads the keys have no common end, so each one is judged alone.
+        end_together = evidence.origin != "file" and any(
+            it.final for it in samples(history.operations)
+        )
+        if not end_together and only_lack_data(found):
+            # Only the final reads of a run are a common end. Otherwise each key is judged alone.
             keys = by_key(history.operations)
             settled = {key: some for key, some in settled.items() if not is_catching_up(keys[key])}
             found = [*_flaws(evidence, settled, limits), *_invented(evidence)]
@@ -71,7 +73,7 @@ class EventualCheck:
             )
         scope = f"the last reads of {counted(compared, 'key')}"
         result = result_of(self.name, found, scope, doubt, {"keys": compared})
-        return unless_catching_up(result, history) if is_marked else result
+        return unless_catching_up(result, history) if end_together else result
 
 
 def _flaws(

@@ -19,7 +19,12 @@ from harness.checker.anomalies.losses import (
     question_of_last_reads,
     successful,
 )
-from harness.checker.anomalies.progress import unless_catching_up
+from harness.checker.anomalies.progress import (
+    as_catching_up,
+    is_catching_up,
+    only_lack_data,
+    unless_catching_up,
+)
 from harness.checker.anomalies.results import of_key
 from harness.checker.anomalies.writes import answered_reads
 from harness.checker.checks import endings
@@ -57,9 +62,24 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
     last reads are final.
     """
     history = evidence.history
+    if evidence.origin != "file" or not any(it.final for it in samples(history.operations)):
+        return _with_losses(result, evidence, limits)
+    # The marks of one key say nothing about the last reads of another.
+    marked = {it.call.key for it in history.operations if it.final}
+    results = []
+    for is_marked in (True, False):
+        if some := [it for it in history.operations if (it.call.key in marked) == is_marked]:
+            part = replace(evidence, history=replace(history, operations=some))
+            results.append(_with_losses(result, part, limits))
+    return max(results, key=lambda it: (len(it.anomalies), it.verdict is Verdict.UNKNOWN))
+
+
+def _with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> CheckResult:
+    history = evidence.history
     operations = history.operations
+    is_run = evidence.origin == "run" and bool(evidence.nodes)
     is_marked = evidence.last_reads != "final" and (
-        bool(evidence.nodes) or any(it.final for it in samples(operations))
+        is_run or any(it.final for it in samples(operations))
     )
     if is_marked:
         proven = _asked_everywhere(operations, {*evidence.nodes} or _named_nodes(operations))
@@ -68,12 +88,25 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         proven = {
             key
             for key, some in by_key(operations).items()
-            if evidence.last_reads == "final" or _has_overtaken(some, timed=history.timed)
+            if evidence.last_reads == "final"
+            or _ends_with_marks(some, history.marked_final)
+            or _has_overtaken(some, {*evidence.nodes}, timed=history.timed)
         }
     results = _checked(evidence, operations, proven, limits)
     if anomalies := (*_first(results, _AT_EVERY_LEVEL), *result.anomalies):
         broken = with_violations(result, anomalies)
-        return broken if result.anomalies or not is_marked else unless_catching_up(broken, history)
+        if result.anomalies or not is_marked:
+            return broken
+        if evidence.origin != "file":
+            return unless_catching_up(broken, history)
+        if not (history.timed and only_lack_data(anomalies)):
+            return broken
+        keys = by_key(operations)
+        settled = {key for key in proven if not is_catching_up(keys[key])}
+        if settled == proven:
+            return broken
+        certain = _first(_checked(evidence, operations, settled, limits), _AT_EVERY_LEVEL)
+        return with_violations(result, tuple(certain)) if certain else as_catching_up(broken)
     if result.verdict is not Verdict.VALID:
         return result
     if is_marked or evidence.last_reads is None:
@@ -172,11 +205,17 @@ def _with_last_reads_as_final(operations: Sequence[Operation]) -> Sequence[Opera
     return [as_final(it) if it.index in last else it for it in operations]
 
 
-def _has_overtaken(operations: Sequence[Operation], *, timed: bool) -> bool:
+def _ends_with_marks(operations: Sequence[Operation], marked: Set[int]) -> bool:
+    """Whether a key has last reads, and the file marks all of them as final."""
+    last = {it.index for it in operations if it.final}
+    return bool(last) and last <= marked
+
+
+def _has_overtaken(operations: Sequence[Operation], nodes: Set[str | None], *, timed: bool) -> bool:
     """Whether the last reads of a set or a list, at all of its nodes, prove a loss."""
     reads = [it for it in answered_reads(operations) if isinstance(it.result, tuple)]
     last = [it for it in reads if it.final]
-    if not last or not _asked_everywhere(operations, _named_nodes(operations)):
+    if not last or not _asked_everywhere(operations, nodes or _named_nodes(operations)):
         return False
     additions = [it for it in successful(operations) if not _observes(it)]
     at_end = _elements(last)

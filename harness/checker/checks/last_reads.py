@@ -1,11 +1,11 @@
 """Finds lost data in recorded transactions, whose final reads are not marked as those of runs are.
 
 Most levels allow a read to return old data. So a commit that the last reads of its key lack is lost
-only if the user says that they are final, or if it is overtaken
+only if the user or the file says that they are final, or if it is overtaken
 (:mod:`harness.checker.anomalies.losses`). Without the user's answer, the verdict is unknown.
 
 A transaction without an answer has committed if a read shows one of its writes. If the last reads
-lack another one, they prove a loss only if the user says that they are final.
+lack another one, they prove a loss only if the user or the file says that they are final.
 """
 
 from __future__ import annotations
@@ -67,8 +67,11 @@ class RecordedIsolationCheck:
             is_marked = any(op.final for op in samples(history.operations))
             if evidence.last_reads == "final" or not is_marked:
                 gaps = _gaps(history, _Commits(table, {}))
+            elif evidence.origin == "file":  # It may mark the reads of only some keys.
+                gaps = [it for it in _gaps(history, _Commits(table, {})) if not it.read[0].final]
             gaps = gaps or _half_visible(history, table)
-        if lost := [it for it in gaps if it.proven or evidence.last_reads == "final"]:
+        are_final = evidence.last_reads == "final"
+        if lost := [it for it in gaps if it.is_overtaken or it.is_marked or are_final]:
             shown = lost[0].anomaly(lists=lists)
             count = counted(len(lost), str(findings.kind_of(shown.kind)))
             return replace(
@@ -110,11 +113,16 @@ class _Gap(NamedTuple):
 
     write: _Access
     read: _Access
-    proven: bool
+    is_overtaken: bool
+    is_marked: bool
+    """Whether the file marks all these reads as final."""
+    is_acknowledged: bool = True
 
     def anomaly(self, *, lists: bool) -> Anomaly:
         (writer, write), (reader, read) = self.write, self.read
         name = findings.LOST_ELEMENT if lists else findings.LOST_WRITE
+        if not self.is_acknowledged:
+            name = findings.LOST_PART
         violation = Violation(name, frozenset(), (reader, writer), (), *write[1:])
         empty = (READ, read[1], () if lists else None)
         parts = Part(writer, [(write, write)]), Part(reader, [(read, empty)])
@@ -189,9 +197,10 @@ def _gaps(history: History, commits: _Commits) -> list[_Gap]:
     gaps = []
     for key in _suspects(commits).values():
         last = key.last()
+        is_marked = all(reader.index in history.marked_final for reader, _ in last)
         for write, overtaken in key.lacking(last, lists=commits.table.lists is not None):
-            is_proven = overtaken and had_time(write[0], last[-1][0], timed=history.timed)
-            gaps.append(_Gap(write, last[-1], is_proven))
+            is_overtaken = overtaken and had_time(write[0], last[-1][0], timed=history.timed)
+            gaps.append(_Gap(write, last[-1], is_overtaken, is_marked))
     return gaps
 
 
@@ -200,7 +209,11 @@ def _half_visible(history: History, table: Transactions) -> list[_Gap]:
     proven = first_witnesses(table)
     gaps = _gaps(history, _Commits(table, proven)) if proven else []
     events = {*table.calls.event[numbers(proven)].tolist()}
-    return [gap._replace(proven=False) for gap in gaps if gap.write[0].index in events]
+    return [
+        gap._replace(is_overtaken=False, is_acknowledged=False)
+        for gap in gaps
+        if gap.write[0].index in events
+    ]
 
 
 def _suspects(commits: _Commits) -> Mapping[Value, _Key]:

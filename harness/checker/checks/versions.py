@@ -57,7 +57,9 @@ class VersionCheck:
         versions = evidence.history.versions
         keys = by_key([it for it in evidence.history.operations if it.outcome is not Outcome.FAIL])
         wrong = [item for group in keys.values() for item in _contradictions(group, versions)]
-        ignored, unclear = ignored_conditions([*keys.values()], versions)
+        conditions = [ignored_conditions(group, versions) for group in keys.values()]
+        ignored = [anomaly for anomalies, _ in conditions for anomaly in anomalies]
+        unclear = sum(count for _, count in conditions)
         figures = {"versions": len(versions), UNCLEAR: unclear}
         scope = f"{counted(len(versions), 'operation')} with a version"
         return result_of(self.name, iter(wrong or ignored), scope, None, figures)

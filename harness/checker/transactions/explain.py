@@ -225,6 +225,11 @@ class Proof:
                 return f"{first}, and later {self._answer(key, self._answers(reader, key)[-1])}"
             case findings.LOST_ELEMENT | findings.LOST_WRITE:
                 return f"{writer} {wrote} {what} and committed, but at the end {first}"
+            case findings.LOST_PART:
+                return (
+                    f"{writer} {wrote} {what} without an answer. Another read shows that it "
+                    f"committed, but at the end {first}"
+                )
         return "a read lacks a write although its transaction depends on the writer"
 
 

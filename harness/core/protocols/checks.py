@@ -84,6 +84,8 @@ class Evidence:
     """The copies of the acknowledged writes, if the disks have counted them."""
     last_reads: LastReads | None = field(default=None, kw_only=True)
     """What the last reads of each key in a recorded history are, if the user has said it."""
+    origin: Literal["run", "file of a run", "file"] = field(default="run", kw_only=True)
+    """Where the history comes from. Only a run chooses how long it waits for its final reads."""
 
 
 class Checker(Protocol):

@@ -5,8 +5,9 @@ A version in an answer belongs to the value. One in the call of a write is its c
 violation that needs versions which the reads of their key do not confirm.
 
 As a condition, 0 and ``if_none_match`` with ``*`` mean that the object must not exist, and a
-negative number means any version. A string, or a number of 10,000,000 or more, may be a hash, so
-the versions of its key are compared only for equality.
+negative number means any version. A string may be a hash, so the versions of its key are compared
+only for equality. So may a number of 10,000,000 or more. If the order of such numbers would show a
+violation, the user is asked.
 """
 
 from __future__ import annotations
@@ -32,11 +33,13 @@ from harness.histories.reading import Assumption, Doubt, Reading
 Version: TypeAlias = int | str | None
 _COUNTERS = 10_000_000
 _FOUND, _SENT, _ZERO = "completion.version", "call.version", "version 0"
+_OLD, _LARGE = "old version", "large version"
 """The names by which ``--map`` confirms or ignores these versions."""
 _ASSUMED = {
     _FOUND: ("version", "the version in an answer is that of its value"),
     _SENT: ("expected_version", "the version in the call of a write is its condition"),
     _ZERO: ("expected_version", "the condition 0 requires that the key does not exist"),
+    _OLD: ("expected_version", "conditions count like the versions in answers"),
 }
 
 
@@ -90,7 +93,8 @@ def take_versions(reading: Reading, calls: Calls) -> Iterator[Assumption]:
         doubtful[_ZERO].update(one.operation.index for one in every if _condition(one) == 0)
     stated = {*given, *([_FOUND] if "version" in given.values() else [])}
     doubtful = {name: found for name, found in doubtful.items() if found and name not in stated}
-    yield Assumption("versions", "", partial(_doubts, keys, doubtful))
+    stricter = None if _LARGE in given else _doubts_of_hashes
+    yield Assumption("versions", "", partial(_doubts, keys, doubtful), stricter)
 
 
 def _not_judged(reason: str, which: str = "versions are") -> Assumption:
@@ -165,10 +169,57 @@ def _add_versions(
         if pair != (None, None):
             pairs[one.operation.index] = pair
     used = {version for pair in pairs.values() for version in pair if version is not None}
-    are_counters = all(isinstance(version, int) and version < _COUNTERS for version in used)
-    spelled = {version: version if are_counters else str(version) for version in used}
-    versions |= {index: Versions(*map(spelled.get, pair)) for index, pair in pairs.items()}  # type: ignore[arg-type]
+    numbers = [version for version in used if isinstance(version, int)]
+    may_be_hashes = max(numbers, default=0) >= _COUNTERS and given.get(_LARGE) in (None, IGNORE)
+    are_counters = len(numbers) == len(used) and not may_be_hashes
+    spelled: dict[Version, Version] = {one: one if are_counters else str(one) for one in used}
+    for index, (condition, answer) in pairs.items():
+        counts_apart = are_counters and given.get(_OLD) == IGNORE
+        versions[index] = Versions(spelled.get(condition), spelled.get(answer), counts_apart)
+    if are_counters and not _count_alike(noted):
+        doubtful[_OLD].update(index for index, (condition, _) in pairs.items() if condition)
     return are_chosen
+
+
+def _count_alike(noted: Sequence[_Noted]) -> bool:
+    """Whether a condition of a key is its latest version, or its answers count only its writes.
+
+    Otherwise the answers may count the writes of all keys, and equal a condition by chance.
+    """
+    latest: Version = None
+    writes = 0
+    is_own_count = True
+    for one in noted:
+        if one.operation.outcome is not Outcome.OK:
+            continue
+        if latest and _condition(one) == latest:
+            return True
+        latest = one.found
+        writes += not one.is_read
+        if isinstance(latest, int) and latest > writes:
+            is_own_count = False
+    return is_own_count
+
+
+def _doubts_of_hashes(history: History) -> Iterator[Doubt]:
+    """The reading in which large numbers are counters, such as timestamps."""
+    keys: dict[Value, dict[int, Versions]] = {}
+    for op in history.operations:
+        if op.index in history.versions:
+            keys.setdefault(op.call.key, {})[op.index] = history.versions[op.index]
+    counted: dict[int, Versions] = {}
+    for some in keys.values():
+        used = {one for both in some.values() for one in (both.expected, both.found)} - {None}
+        if all(isinstance(one, str) and isinstance(_plain(one), int) for one in used):
+            for index, both in some.items():
+                counted[index] = Versions(_plain(both.expected), _plain(both.found))
+    if counted:
+        yield Doubt(
+            "the large versions are hashes, which have no order",
+            f"If they grow with each change, pass {option({_LARGE: 'version'})}.",
+            replace(history, versions={**history.versions, **counted}),
+            confirmed_by={_LARGE: IGNORE},
+        )
 
 
 def _are_confirmed(answers: Sequence[_Noted], times: Counter[Value]) -> bool:
@@ -201,6 +252,7 @@ def _doubts(
             index: Versions(
                 None if index in conditions else both.expected,
                 None if index in doubtful.get(_FOUND, ()) else both.found,
+                counts_apart=both.counts_apart or index in doubtful.get(_OLD, ()),
             )
             for index, both in history.versions.items()
         }

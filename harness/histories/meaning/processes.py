@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.columns.arrays import in_order_of_appearance
-from harness.columns.codes import as_integers, is_integer
+from harness.columns.codes import TRUE, as_integers, is_integer
 from harness.columns.lazy import np
 from harness.core.history import logs
 from harness.core.history.watches import LISTEN, WATCH
@@ -25,6 +25,15 @@ def has_final_reads(calls: Calls) -> bool:
         return False
     is_last = calls.tree.where(calls.f[is_late], _LAST_CALLS.__contains__)
     return bool((is_last | only_read(calls.tree, calls.argument[is_late])).all())
+
+
+def take_final_marks(calls: Calls) -> frozenset[int]:
+    """The indexes of the operations with Jepsen's ``:final? true``."""
+    marked: set[int] = set()
+    for fields in (calls.requests, calls.answers):
+        if "final?" in fields:
+            marked.update(calls.index[fields.pop("final?") == TRUE].tolist())
+    return frozenset(marked)
 
 
 def number_processes(calls: Calls, *, keeps_large: bool) -> None:

@@ -62,7 +62,7 @@ from harness.runs.judge.beginnings import with_known_beginning
 from harness.runs.judge.history_adequacy import why_untested
 from harness.runs.judge.readings import question_of_pass, question_of_violation
 from harness.runs.judge.refusals import with_unclear_refusals
-from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
+from harness.runs.judge.run_checks import Choices, Judged, evidence_of, judged_history, run_timed
 
 HINT_S = 2.0
 """The time limit for finding out whether another initial state explains a violation."""
@@ -441,7 +441,7 @@ def _judge_as(
                 )
     if name == "multi-register":
         _require_same_writes(history)
-    evidence = Evidence(history, recorded.header.nodes, model, last_reads=choices.last_reads)
+    evidence = evidence_of(recorded, model, choices)
     promise = choices.promise or LINEARIZABLE
     levels: When = "never" if choices.verdict_only else "unless lost"
     linearizability = LinearizabilityCheck(

@@ -131,6 +131,17 @@ def run_checks(
     return tuple(results)
 
 
+def evidence_of(recorded: Recorded, model: str | None, choices: Choices) -> Evidence:
+    """What the checks get to know about a file."""
+    return Evidence(
+        recorded.history,
+        recorded.header.nodes,
+        model,
+        last_reads=choices.last_reads,
+        origin="file of a run" if recorded.header.origin_monotonic_ns else "file",
+    )
+
+
 def run_timed(
     checkers: Sequence[Checker], evidence: Evidence, choices: Choices
 ) -> tuple[tuple[CheckResult, ...], float, float]:

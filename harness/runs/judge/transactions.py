@@ -22,12 +22,11 @@ from harness.core.errors import UsageError
 from harness.core.findings import GARBAGE_READ
 from harness.core.isolation import BETWEEN, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.operations import History
-from harness.core.protocols import Evidence
 from harness.core.results.outcome import RunOutcome
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.verdict import LEVELS, LINEARIZABLE
 from harness.histories.reading import Recorded
-from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
+from harness.runs.judge.run_checks import Choices, Judged, evidence_of, judged_history, run_timed
 
 WITH_OLD_DATA = "multi-register:initial=any"
 """The model with which a user says that the keys may have had values at first."""
@@ -76,9 +75,8 @@ def judge_transactions(
 
     def judged_as(reading: History, *, repeats: bool = True) -> Judged:
         checker = RecordedIsolationCheck(level, repeats)
-        evidence = Evidence(reading, recorded.header.nodes, model, last_reads=choices.last_reads)
-        results = run_timed([checker], evidence, choices)
         other = replace(recorded, history=reading)
+        results = run_timed([checker], evidence_of(other, model, choices), choices)
         return judged_history(path, other, model, results, model_given=choices.model is not None)
 
     try:

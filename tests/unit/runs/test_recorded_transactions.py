@@ -154,6 +154,12 @@ def test_the_user_says_whether_the_last_reads_are_final(ending, lines):
         assert ending(events(lines), SI, last_reads=answer).exit_code == code
 
 
+def test_the_lost_half_of_an_unanswered_transaction_is_not_called_acknowledged(ending):
+    found = ending(events("?x+1 y+1; x:[1]; y:null"), SI, last_reads="final")
+    assert found.exit_code == 1
+    assert "acknowledged" not in found.sentence
+
+
 def test_a_commit_that_one_node_still_has_is_not_lost(ending):
     some = enumerate(events("x+1; x:[1]; x:null"))
     records = [it | {"node": "n2" if at > 3 else "n1"} for at, it in some]
