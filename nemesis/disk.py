@@ -361,7 +361,6 @@ class Disk(Family):
 
     name = capability = colour = "disk"
     letter = "F"
-    weight = 4
     injection = TroubleFault
     others = dict.fromkeys(DAMAGES, DamageFault)
     variants: Mapping[str, Variant] = {

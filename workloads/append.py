@@ -22,7 +22,7 @@ class Append(Keyed):
     model: str | None = "kv-append"
     checkers: tuple[str, ...] = ("append", "linearizable", *TRACE_CHECKS)
     functions = frozenset({"read", "append"})
-    has_payloads = fills = is_revealing = True
+    has_payloads = fills = True
     life = (50, 80)
 
     def change(self, key: Key) -> Call:

@@ -69,8 +69,6 @@ class WorkloadTraits(_Traits):
     """
     strong_faults: tuple[str, ...] = ()
     """The nemeses that ``--nemesis all`` uses more often on real nodes."""
-    is_revealing = False
-    """Whether it shows lost writes, repeated writes and stale reads. ``--guided`` prefers it."""
     in_step = False
     """Whether all threads call at the same moments."""
     catch_up: CatchUp | None = None
@@ -111,11 +109,6 @@ class NemesisTraits(_Traits):
     """Whether ``--nemesis all`` includes the nemesis only in a simulation."""
     least_nodes = 1
     """The smallest number of nodes for which the nemesis works. A variant may need more."""
-    weight = 1
-    """How many runs ``--guided`` gives this nemesis, compared with others.
-
-    It is higher if the faults can take many different courses.
-    """
     stories: Mapping[str, Any] = {}
     """The variants that are a classic scenario, each with its ``planner.Story``."""
     alone = False

@@ -551,7 +551,6 @@ class Membership(Family):
     letter = "M"
     least_nodes = 3
     requires = HasMembership, "its members cannot be changed"
-    weight = 3
     injection = MembersFault
     others = dict.fromkeys(["race"], RaceFault)
     variants: Mapping[str, Variant] = {

@@ -107,7 +107,6 @@ class Crash(Family):
     letter = "G"
     loses_unsynced = True
     injection = CrashFault
-    weight = 6
     variants: Mapping[str, Variant] = {
         "mixed": Variant("servers are killed or lose their power", every_second=True),
         "kill": Variant("servers are killed between two file operations", loses_unsynced=False),

@@ -470,7 +470,6 @@ class Steering(Family):
     capability = "late"
     colour = "partition"
     least_nodes = 3
-    weight = 4
     latency_ms = (2, 8)
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:

@@ -226,7 +226,6 @@ class ConcurrentReconfig(Steering):
     name = "concurrent-reconfig"
     letter = "RI"
     colour = "membership"
-    weight = 6
     injection = ConcurrentReconfigFault
     requires = HasMembership, "its members cannot be changed"
     latency_ms = (5, 9)

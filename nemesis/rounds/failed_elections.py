@@ -84,7 +84,6 @@ class FailedElections(Steering):
 
     name = "failed-elections"
     letter = "ST"
-    weight = 3
     injection = FailedElectionsFault
     latency_ms = (12, 16)
     variants: Mapping[str, Variant] = {

@@ -103,7 +103,6 @@ class FailedTransfer(Steering):
 
     name = "failed-transfer"
     letter = "I"
-    weight = 3
     injection = FailedTransferFault
     requires = (HasTransfer, "its leadership cannot be transferred")
     latency_ms = (2, 4)

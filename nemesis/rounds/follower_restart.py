@@ -67,7 +67,6 @@ class FollowerRestart(Steering):
     name = "follower-restart"
     letter = "J"
     colour = "process"
-    weight = 2
     injection = FollowerRestartFault
     latency_ms = (1, 4)
     variants: Mapping[str, Variant] = {

@@ -85,7 +85,6 @@ class Idle(Steering):
 
     name = "idle"
     letter = "ID"
-    weight = 2
     injection = IdleFault
     latency_ms = (2, 4)
     variants: Mapping[str, Variant] = {

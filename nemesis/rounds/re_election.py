@@ -251,7 +251,6 @@ class ReElection(Steering):
 
     name = "re-election"
     letter = "A"
-    weight = 2
     injection = ReElectionFault
     variants: Mapping[str, Variant] = {
         "leader": Variant("a leader loses the tail of its log, and leads again at once")

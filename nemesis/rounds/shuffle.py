@@ -176,7 +176,6 @@ class Shuffle(Steering):
     colour = "packet"
     injection = ShuffleFault
     latency_ms = (1, 3)
-    weight = 8
     variants: Mapping[str, Variant] = {
         "all": Variant("each message can be delayed, overtaken, repeated or lost")
     }

@@ -127,7 +127,6 @@ class SplitVote(Steering):
     capability = "steady"
     letter = "Y"
     colour = "packet"
-    weight = 2
     injection = FailoverFault
     others = {"split": SplitFault}  # noqa: RUF012
     latency_ms = (1, 4)

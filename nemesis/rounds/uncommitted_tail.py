@@ -57,7 +57,6 @@ class UncommittedTail(Steering):
     name = "uncommitted-tail"
     letter = "BA"
     colour = "process"
-    weight = 3
     injection = UncommittedTailFault
     requires = HasCompaction, "it cannot be asked for a snapshot"
     latency_ms = (1, 3)

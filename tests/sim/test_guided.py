@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import shlex
-from collections import Counter
 from dataclasses import replace
-from itertools import islice
+from itertools import combinations, islice
 
 import pytest
 
@@ -32,13 +31,13 @@ def search(runs: int, spec: RunSpec = SPEC) -> list[RunSpec]:
     return [*islice(runs_of(spec, System(SPEC), Draws.SMALL_RUNS), runs)]
 
 
-def test_each_of_many_nemeses_has_runs_alone_by_its_weight_and_with_new_settings():
-    alone = search(26)[1::2]
-    weights = dict.fromkeys(NEMESES, 1) | {"disk": 4, "membership": 3}
-    assert Counter(name for it in alone for name in it.nemeses) == weights
-    disks = [it for it in alone if it.nemeses == ("disk",)]
-    assert {it.nodes for it in disks} == {3, 4, 5}
-    assert {"sessions=no", "sessions=short"} <= {option for it in disks for option in it.options}
+def test_each_nemesis_has_runs_alone_with_new_settings_and_meets_each_other_one():
+    runs = search(64)
+    for name in NEMESES:
+        alone = [it for it in runs if it.nemeses == (name,)]
+        assert len({it.nodes for it in alone}) > 1 and len({it.workload for it in alone}) > 1
+    met = {pair for it in runs[:16] for pair in combinations(it.nemeses, 2)}
+    assert met == {*combinations(NEMESES, 2)}
 
 
 def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():

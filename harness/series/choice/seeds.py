@@ -9,7 +9,7 @@ from itertools import count
 
 from harness.core.plan import RunSpec
 from harness.runs.plan.system import System
-from harness.series.choice.guided import GuidedSearch
+from harness.series.choice.guided import guided_runs
 from harness.series.choice.swarm import swarm, with_enough_nodes
 
 
@@ -29,7 +29,7 @@ def runs_of(
     spec: RunSpec, system: System, draws: Draws, workloads: Sequence[str] = ()
 ) -> Iterator[RunSpec]:
     """Yields runs without end, from the seed of ``spec``. They take turns with ``workloads``."""
-    guided = GuidedSearch(spec, system) if draws is Draws.SMALL_RUNS else None
+    guided = guided_runs(spec, system) if draws is Draws.SMALL_RUNS else None
     for seed in count(spec.seed):
         run = replace(spec, seed=seed)
         if workloads:  # The other settings must fit the workload.
@@ -37,6 +37,6 @@ def runs_of(
         if draws is Draws.NOTHING:
             yield run
             continue
-        drawn = guided.next() if guided else swarm(run, system, nemeses=draws is Draws.FAULTS)
+        drawn = next(guided) if guided else swarm(run, system, nemeses=draws is Draws.FAULTS)
         drawn = replace(drawn, workload=run.workload) if workloads else drawn
         yield with_enough_nodes(drawn, spec.nodes)
