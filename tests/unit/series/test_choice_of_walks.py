@@ -29,7 +29,7 @@ def test_a_walk_is_reduced_although_another_run_was_first_and_quickest(tmp_path,
         raise HarnessError("The test needs no trials.")
 
     monkeypatch.setattr(small_runs, "reduce_run", reduce_run)
-    monkeypatch.setattr(small_runs, "is_reducible", lambda _: True)
+    monkeypatch.setattr(small_runs, "fails_by_chance", lambda _: True)
     with closing(Results(out, make=True)) as results:
         suite = results.begin([Combination(one.plan.spec) for one in records], 1, 1)
         for place, record in zip(results.combinations(suite), records, strict=True):
