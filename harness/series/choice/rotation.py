@@ -75,17 +75,17 @@ class Rotation:
         """Returns the least used workload. In most turns, it is one that the scenario wants.
 
         A walk gets transactions last. They often run at the leader, and hide a node's own copy.
-        Only registers are overwritten and deleted, so each fourth walk gets them. They need twice
-        as many calls as lists, because a read shows only one write.
+        Only registers are overwritten and deleted, so each sixth walk gets them. They need three
+        times as many calls as lists, because a read shows only one write.
         """
         wants = scenario.wants
         if wants == LOSSES and not {*wants} & {*workloads}:
             wants = READS  # The final reads of registers still show more losses than a watch.
         turn = self.turns[scenario.name]
         if scenario.mode.chooses_steps:
-            if turn % 4 == 1 and {*READS} & {*workloads}:
+            if turn % 6 == 1 and {*READS} & {*workloads}:
                 wants = READS
-            is_free_turn = turn % 6 == 4
+            is_free_turn = turn % 12 == 4 and scenario.wants == LOSSES
             wanted = [name for name in workloads if name in wants and not is_free_turn]
             wanted = [name for name in wanted if name in PLAIN_LOSSES] or wanted
         else:
