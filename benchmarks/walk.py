@@ -1,4 +1,4 @@
-"""Measures the hops a minute of one walk or a whole suite, and a suite's time inside episodes.
+"""Measures the hops a minute of one walk or a whole suite.
 
     python -m benchmarks.walk [run|suite] [OPTIONS OF THAT COMMAND]
 
@@ -11,18 +11,14 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.checklist import LEARNT
 from harness.core.units import SECOND
 from harness.core.walks import tallies_of
-from harness.nemesis.walk.episodes.agenda import ACCOUNT
 from harness.store import load_run
 from harness.store.results import Results
-from harness.suite_results.turns import Turn
 
 FIXED = {
     "run": "--nemesis walk --workload append --time-limit 60",
@@ -32,12 +28,6 @@ USUAL = {
     "run": "--target etcd --runtime netns --nodes 3 --election-timeout 300,600",
     "suite": "--target raft --runtime netns",
 }
-
-
-def _inside_episodes(turns: Sequence[Turn]) -> float:
-    counts = (count for turn in turns for count in turn.reached.items())
-    episodes_ms = sum(ms for name, ms in counts if name.startswith(LEARNT + ACCOUNT))
-    return episodes_ms / 1000 / sum(turn.wall_s for turn in turns)
 
 
 def main(arguments: list[str]) -> None:
@@ -52,7 +42,6 @@ def main(arguments: list[str]) -> None:
             with closing(Results(Path(out))) as results:
                 turns = [*results.turns(1)]
             tallies = [turn.tally for turn in turns if turn.tally]
-            print(f"{_inside_episodes(turns):.0%} of the time of all runs inside episodes")
         else:
             tallies = tallies_of(load_run(Path(out, "latest")).faults)
             seconds = sum(tally.duration_ns for tally in tallies) / SECOND

@@ -40,28 +40,21 @@ SURVIVED_SHORT = "power-losses-at-short-writes"
 UNSEEN_COPIES = "runs-with-unseen-copies"
 REPAIRED_STARTS = "repaired-starts"
 FAILED_IN = "failed after a power loss in "
-"""With the id of a row, it counts the walks that failed in this way."""
+"""With the name of a move, it counts the walks that failed in this way."""
 LEARNT = "learnt: "
 """With a key of ``Tally.learnt``, it passes this count on to the later walks of a suite."""
 
 
 class Row(NamedTuple):
-    """A situation, and how a walk gets there.
+    """A situation, and what a walk needs to get there.
 
     Attributes:
-        episode: the method that draws a walk's steps for it. Empty if other steps reach the row on
-            their way.
-        weight: its episodes' share of the time, in proportion to the other weights.
-        usual: about how often one walk on fast servers reaches it.
         needs: the ways that the walk must be allowed, and the questions that the client must
             answer: ``leader`` and ``members``. ``a|b`` means one of the two.
         least_nodes: the smallest cluster in which it is possible.
     """
 
     words: str
-    episode: str = ""
-    weight: int = 0
-    usual: int = 1
     needs: tuple[str, ...] = ()
     least_nodes: int = 3
 
@@ -69,173 +62,54 @@ class Row(NamedTuple):
 _AT_POINT, _CHANGE = ("kill", "stall"), "remove|replace"
 
 ROWS: Mapping[str, Row] = {
-    FAILOVER: Row("A majority without the leader took a write", usual=8),
-    ALL_LOSE_POWER: Row(
-        "All nodes lost their power just after a write",
-        "returns.all_lose_power",
-        weight=2,
-        needs=("power",),
-    ),
-    ALL_KILLED: Row(
-        "All nodes were killed just after a write",
-        "returns.all_killed",
-        weight=1,
-        needs=("kill",),
-    ),
-    RETURN: Row(
-        "A follower missed writes, returned, and served",
-        "returns.plain",
-        weight=2,
-        usual=20,
-    ),
+    FAILOVER: Row("A majority without the leader took a write"),
+    ALL_LOSE_POWER: Row("All nodes lost their power just after a write", needs=("power",)),
+    ALL_KILLED: Row("All nodes were killed just after a write", needs=("kill",)),
+    RETURN: Row("A follower missed writes, returned, and served"),
     WITHOUT_EACH: Row("The cluster took a write without each node in turn"),
     CIRCLE: Row("Bare majorities took over from each other in turn"),
-    HOP: Row(
-        "A bare majority followed another one, and took a write",
-        "hops.plain",
-        weight=8,
-        usual=10,
-    ),
-    FORMER_LEADER: Row(
-        "A former leader returned, which got writes while cut off",
-        "hops.repair",
-        weight=6,
-        usual=4,
-    ),
+    HOP: Row("A bare majority followed another one, and took a write"),
+    FORMER_LEADER: Row("A former leader returned, which got writes while cut off"),
     LAGGARD: Row(
         "A follower missed the writes of two majorities, and then a third one needed it",
-        "hops.repair_with_laggard",
-        weight=4,
         least_nodes=5,
     ),
-    STORM: Row("Independent faults overlapped under load", "storms.storm", weight=8),
-    SKEW: Row(
-        "A clock jumped or ran fast while the leader was cut off",
-        "clocks.skew",
-        weight=4,
-        usual=3,
-        needs=("clock",),
-    ),
-    SNAPSHOT: Row("A follower caught up by a snapshot, as a log tells", usual=4),
-    CUT_CATCH_UP: Row(
-        "A catch-up was cut after some of its messages",
-        "returns.cut_catch_up",
-        weight=4,
-        usual=4,
-        needs=("hold",),
-    ),
-    IN_WRITE: Row(
-        "A node crashed at a file operation during writes",
-        "returns.crash_in_write",
-        weight=3,
-        usual=3,
-        needs=_AT_POINT,
-    ),
-    IN_LOAD: Row(
-        "A node crashed under a heavy load",
-        "returns.crash_under_load",
-        weight=3,
-        usual=3,
-        needs=("kill",),
-    ),
-    IN_CATCH_UP: Row(
-        "A node crashed at a file operation of its catch-up",
-        "returns.crash_in_catch_up",
-        weight=17,
-        usual=8,
-        needs=_AT_POINT,
-    ),
-    IN_RECOVERY: Row(
-        "A node crashed at a file operation of its start",
-        "returns.crash_in_recovery",
-        weight=2,
-        usual=3,
-        needs=_AT_POINT,
-    ),
-    IN_ELECTION: Row(
-        "A node crashed at a file operation while a majority formed",
-        "hops.crash_in_election",
-        weight=4,
-        needs=_AT_POINT,
-    ),
+    STORM: Row("Independent faults overlapped under load"),
+    SKEW: Row("A clock jumped or ran fast while the leader was cut off", needs=("clock",)),
+    SNAPSHOT: Row("A follower caught up by a snapshot, as a log tells"),
+    CUT_CATCH_UP: Row("A catch-up was cut after some of its messages", needs=("hold",)),
+    IN_WRITE: Row("A node crashed at a file operation during writes", needs=_AT_POINT),
+    IN_LOAD: Row("A node crashed under a heavy load", needs=("kill",)),
+    IN_CATCH_UP: Row("A node crashed at a file operation of its catch-up", needs=_AT_POINT),
+    IN_RECOVERY: Row("A node crashed at a file operation of its start", needs=_AT_POINT),
+    IN_ELECTION: Row("A node crashed at a file operation while a majority formed", needs=_AT_POINT),
     IN_COMPACTION: Row(
         "A node crashed at a file operation of an operator's action",
-        "returns.crash_in_action",
-        weight=3,
-        usual=2,
         needs=(*_AT_POINT, "compact|action"),
     ),
     TWO_CRASHES: Row(
-        "A node was killed in a sync, and then lost its power",
-        "hops.two_crashes",
-        weight=2,
-        needs=(*_AT_POINT, "power"),
+        "A node was killed in a sync, and then lost its power", needs=(*_AT_POINT, "power")
     ),
-    AFTER_ELECTION: Row(
-        "A node restarted just after an election",
-        "hops.restart_after_election",
-        weight=7,
-        usual=2,
-        needs=("kill",),
-    ),
+    AFTER_ELECTION: Row("A node restarted just after an election", needs=("kill",)),
     AFTER_COMPACTION: Row("A node restarted just after a compaction", needs=("kill", "compact")),
-    AFTER_MEMBERS: Row(
-        "A node restarted just after a change of members",
-        "operators.restart_after_change",
-        weight=3,
-        needs=("kill", _CHANGE),
-    ),
-    AFTER_REQUEST: Row(
-        "A node restarted while a request had no answer",
-        "returns.restart_after_request",
-        weight=3,
-        needs=("kill", "hold"),
-    ),
+    AFTER_MEMBERS: Row("A node restarted just after a change of members", needs=("kill", _CHANGE)),
+    AFTER_REQUEST: Row("A node restarted while a request had no answer", needs=("kill", "hold")),
     DISK_ERROR: Row(
-        "A file operation failed, and then its node was needed",
-        "disks.error",
-        weight=30,
-        usual=3,
-        needs=("io-error|full|lost-sync",),
+        "A file operation failed, and then its node was needed", needs=("io-error|full|lost-sync",)
     ),
-    DISK_WAIT: Row(
-        "A file operation waited while the cluster moved on",
-        "disks.wait",
-        weight=30,
-        usual=3,
-        needs=("wait",),
-    ),
-    LOST_VOLUME: Row(
-        "A member lost its volume, and served again",
-        "returns.lose_volume",
-        weight=4,
-        needs=("empty",),
-    ),
-    MEMBERS: Row("The members changed", "operators.change", weight=4, usual=3, needs=(_CHANGE,)),
+    DISK_WAIT: Row("A file operation waited while the cluster moved on", needs=("wait",)),
+    LOST_VOLUME: Row("A member lost its volume, and served again", needs=("empty",)),
+    MEMBERS: Row("The members changed", needs=(_CHANGE,)),
     ABSENT_REMOVED: Row(
-        "A node was removed while it was away, and returned with its old data",
-        "operators.remove_absent_node",
-        weight=4,
-        needs=(_CHANGE,),
+        "A node was removed while it was away, and returned with its old data", needs=(_CHANGE,)
     ),
     LEADER_REMOVED: Row(
-        "The leader was asked to remove itself under load",
-        "operators.remove_leader",
-        weight=4,
-        needs=(_CHANGE, "leader"),
+        "The leader was asked to remove itself under load", needs=(_CHANGE, "leader")
     ),
     TWO_CHANGES: Row(
-        "Two requests to change the members overlapped",
-        "operators.two_changes",
-        weight=3,
-        needs=("remove", "leader", "members"),
+        "Two requests to change the members overlapped", needs=("remove", "leader", "members")
     ),
-    TRANSFER: Row(
-        "The leader handed over to another node",
-        "operators.transfer",
-        weight=1,
-        needs=("transfer",),
-    ),
+    TRANSFER: Row("The leader handed over to another node", needs=("transfer",)),
 }
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from itertools import takewhile
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from harness.core.operations import OR_PEER, Invoke, Operation, is_answer
@@ -103,6 +104,7 @@ class Observations:
         has_stated_limit: whether the user has set this time, so that no wait may exceed it.
         promises: what the system owes.
         starved_ns: for how long the machine has been overloaded so far.
+        shared_counts: the file in which the walks of a suite count together.
     """
 
     operations: Sequence[Operation] = ()
@@ -119,6 +121,7 @@ class Observations:
     leave_keys: Callable[[], None] = lambda: None
     overtake: Callable[[Collection[str]], None] = field(default=lambda _: None, kw_only=True)
     points: Points = field(default_factory=Points)
+    shared_counts: Path | None = field(default=None, kw_only=True)
     sharded: set[str] = field(default_factory=set)
     leader_turns: dict[str, int] = field(default_factory=dict)
     entries: Mapping[str, Sequence[str]] = field(default_factory=dict)

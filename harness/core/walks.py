@@ -108,8 +108,8 @@ class Tally:
         opening_ns: how long it took to take each node away once.
         reached: how often it has reached each row of :mod:`harness.core.checklist`.
         crash_points: its crashes at each point that it has seen.
-        power_losses: the time of each, and the row at which its episode aimed.
-        learnt: counts for the later walks of a suite, such as the time spent on each row.
+        power_losses: the time of each, and the name of its move.
+        learnt: counts for the later walks of a suite, such as the tries of each move.
         has_passed_circle: whether bare majorities have taken over from each other in turn.
         late_failovers: the absent node, the start and the end of each one that was owed sooner.
         broken_methods: the last error of each operator's method that has never worked.

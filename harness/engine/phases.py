@@ -111,6 +111,7 @@ class Phases:
             repeats_exactly=run.simulated,
             records=self._faults,
             visits=run.visits,
+            shared_counts=run.shared_counts,
             is_delayed=bool(delay_doubt(run.plan) or run.plan.lasting.client_trip_ms),
             patience=run.plan.patience,
             promises=run.plan.promises,

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 from socket import socket
 from typing import Protocol
 
@@ -75,6 +76,8 @@ class PreparedRun:
     """Gets the seconds that the servers took to start, as soon as they serve."""
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     """How often the earlier runs of a suite have visited each fault point, by its name."""
+    shared_counts: Path | None = field(default=None, kw_only=True)
+    """The file in which the walks of a suite count together, while they take place."""
     known_failures: KnownFailures | None = field(default=None, kw_only=True)
     """The failed starts that the run repairs."""
     has_accepted: bool = field(default=False, kw_only=True)

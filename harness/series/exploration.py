@@ -1,8 +1,5 @@
 """The runs of a suite whose combinations an :class:`Explorer` chooses.
 
-Each row of the checklist that is not needed to pass gets a fixed share of the walks' time, so a
-walk goes where the suite has been least.
-
 A suite chooses among these options:
 
 - Workloads: those for which the Python client has methods. It gets ``closed-predicate`` if a method

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import dataclass, field, replace
 from functools import partial
+from hashlib import sha256
 from io import BytesIO, TextIOWrapper
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -215,6 +216,7 @@ class Job:
         parent: see :class:`Deadline`.
         live_orders: see :class:`PreparedRun`.
         visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
+        shares_counts: whether walks of one system learn from each other while they take place.
         accepted: the user's accepted findings. Other machines do not have the file.
         syncs: the missing syncs that earlier runs have found, by system. The caller updates them.
         stuck: the systems that have once used up the longest time for a recovery. The caller
@@ -229,6 +231,7 @@ class Job:
     parent: Connection | None = field(default=None, kw_only=True)
     live_orders: socket | None = field(default=None, kw_only=True)
     visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
+    shares_counts: bool = field(default=False, kw_only=True)
     accepted: Accepted = field(default=NOTHING, kw_only=True)
     syncs: Mapping[str, frozenset[str]] = field(default_factory=dict, kw_only=True)
     stuck: Collection[str] = field(default=(), kw_only=True)
@@ -258,6 +261,7 @@ class Job:
                 if spec.target in self.stuck:
                     run = replace(run, plan=replace(run.plan, patience=1))
                 run = replace(run, visits=self.visits.get(scope_of(spec), {}))
+                run = replace(run, shared_counts=self._shared_counts(spec))
                 run = replace(run, live_orders=self.live_orders)
                 run = replace(run, on_start=partial(self._started, spec, deadline, time.time()))
                 record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
@@ -280,6 +284,10 @@ class Job:
             if ending.command_exit_code in _WITHOUT_VERDICT and not has_sign:
                 return replace(tried, cut=deadline.phase)
         return self.complete(record, tried)
+
+    def _shared_counts(self, spec: RunSpec) -> Path | None:
+        name = sha256(spec.target.encode()).hexdigest()
+        return self.folder / f"{name}.sqlite" if self.shares_counts else None
 
     def _started(self, spec: RunSpec, deadline: Deadline, began: float, start_s: float) -> None:
         """Reports how long the servers took to start, and limits a search to its share of time."""

@@ -150,6 +150,7 @@ def run_suite(
             log.shrunk,
             yes=True,
             visits=log.visits,
+            shares_counts=True,
             accepted=log.accepted,
             syncs=log.syncs,
             stuck=log.stuck,

@@ -7,36 +7,32 @@ recorded as a fault of its own, so all checks apply as usual.
 docs/glossary.md explains the words that users see. The code also has these:
 
 - A *step* is one thing that a walk does. A *hop* is the step that connects the next bare majority.
-- A *triple* is three hops. The first is cut short, the second takes over, and the third shows the
-  result. Its *ingredients* are the random extras that it may use, such as late messages.
-- A *row* is one event of the checklist. An *episode* is the steps for one row, and then a heal.
-- A *storm* is an episode in which faults overlap. Each *actor* causes one kind of them.
+- In a *move*, a victim does something until a trigger, and is harmed. An *episode* has one to three
+  moves. Then a bare majority needs the victim, and the cluster heals.
+- A *row* is one event of the checklist.
+- A *storm* is a move in which faults overlap under load. Each *actor* causes one kind of them.
 - The *circle* is a series of hops that tests the system's *abilities*: whether each bare majority
   can take over from another. Only then is an unmet *demand* for a write no open question.
 - A demand is *owed* if a stored step has insisted on it, so that its repetitions insist too.
-- A *laggard* is a follower that stays away for several hops.
 - A *star* is a hop in which only one node can win the election.
 - A *flood* is a long series of writes, after which an absent node may need a snapshot.
 - A *gate* holds the messages of one link. A *trap* stalls a server before a file operation.
-- A *harm* is what happens in a trap: the server crashes, gets an error, or waits.
 - A *way* is how a step acts, such as a kill or a power loss.
-- A *deck* is a list of choices that the *dealer* deals in a random order, so that each gets a turn.
 - A *scene* records what happened in one step, and the *story* is all scenes of a walk.
 - A *miss* is an aim that a step did not reach.
 - A *round* is one pass of a reduced run through its steps.
 - The *course* is what a failed run went through. A repetition passes only if it went through the
   same (:mod:`harness.debug.course`).
 
-A walk repeatedly picks the row of the checklist that has had the least time for its weight. It
-takes the steps for this row, heals the cluster, and reads each node. Each harm tries rare and
-untried file operations first. A follower may refuse reads or pass them on, so the walk sometimes
-makes it the leader.
+A walk repeatedly picks the move that its suite has tried least. Each harm tries rare and untried
+file operations first. A follower may refuse reads or pass them on, so an episode ends with a
+majority in which only the victim can lead. After the heal, each node is read.
 
 A hop holds all links, sends a read to every node, and connects the next bare majority. It ends when
 these nodes have served, after a few messages, before the first message of a new leader, or at the
 first acknowledged write. The usual clients mostly wait, because few writes keep the logs unequal.
 The waits follow from the measured failovers and catch-ups. If a failover takes over 2.5 s, the walk
-cuts most links with resets, and ends few hops early.
+cuts most links with resets.
 
 To trigger a snapshot, the walk writes until a server creates a new file, and more each time until a
 log tells of a transfer. It stops after 2,000 writes or 4 s. It may then restart the other nodes,
@@ -50,12 +46,13 @@ A suite's first walks begin with wrong clocks, and with lost volumes if the syst
 A server that does not start for an accepted reason is repaired, and the walk continues
 (:mod:`harness.engine.liveness.repairs`). If a walk of a suite fails in another way after a power
 loss or a disk error, the next one is milder, so that this failure hides no other. Later walks cut
-the power again, except in the row that has failed.
+the power again, except in the activity that has failed.
 
 - ``episodes``: draws the steps.
 - ``steps``: one class for each kind of step. A hop has a ``delivery`` of its messages.
 - ``walker``: the state that the steps share, with the ``links`` and the waits of ``conditions``.
 - ``demands``: insists on writes and requests. ``abilities`` has what the system has shown.
+- ``learnt``: the counts that the walks of a suite share.
 - ``voters``: insists on the changes of the members that the ``roster`` remembers.
 - ``storm``: keeps the faults that end in the background.
 - ``traps``: stall a server at a file operation, for one of the ``harms``.

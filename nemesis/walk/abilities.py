@@ -14,31 +14,17 @@ Weighted votes can pass these tests, so a majority must also have served alone b
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from itertools import combinations
 
-from harness.core import checklist as rows
 from harness.core.walks import WORKED, Tally
 from harness.nemesis.selectors import majority
+from harness.nemesis.walk.learnt import Learnt
 
 REFUSALS = 2
 """A walk leaves out a way or a method that has had no effect this often, and never one."""
 _FAILED = "failed: "
-
-
-@dataclass(slots=True)
-class Learnt:
-    """Counts that continue across the walks of a suite. ``earlier`` has those of other runs."""
-
-    earlier: Mapping[str, int]
-    own: dict[str, int]
-
-    def __getitem__(self, name: str) -> int:
-        return self.earlier.get(rows.LEARNT + name, 0) + self.own.get(name, 0)
-
-    def add(self, name: str, count: int = 1) -> None:
-        self.own[name] = self.own.get(name, 0) + count
 
 
 @dataclass(slots=True)

@@ -26,7 +26,7 @@ from harness.nemesis.faults import having
 from harness.nemesis.network.ports import used_ports
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.demands import try_restart
-from harness.nemesis.walk.episodes import Episodes
+from harness.nemesis.walk.episodes import drawn_steps
 from harness.nemesis.walk.episodes.dealer import Dealer
 from harness.nemesis.walk.steps import (
     Disturbance,
@@ -94,6 +94,7 @@ class WalkFault:
         ports, _ = await asyncio.gather(self._ports(context), walker.begin())
         until_ns = began_ns + round(duration_s * SECOND)
         try:
+            await self._share_counts(walker)
             steps = iter(self._steps(walker, ports, until_ns))
             for step in steps:
                 if not isinstance(step, Disturbance):
@@ -105,6 +106,8 @@ class WalkFault:
                 await self._take(walker, step)
                 if isinstance(step, Heal) and self.steps is None:
                     await self._rest(walker, until_ns)
+                if walker.is_healed:
+                    await self._share_counts(walker)
             await self._end_storm(walker)
         finally:
             await cancel_all([*walker.storm.tasks.values()] if walker.storm else [])
@@ -120,6 +123,10 @@ class WalkFault:
         if walker.obstacle and not parts.is_stopped():
             parts.note(f"The walk ends, because {walker.obstacle}.")
             parts.end_load()
+
+    async def _share_counts(self, walker: Walker) -> None:
+        if self.steps is None and (path := walker.context.seen.shared_counts):
+            await asyncio.to_thread(walker.learnt.exchange, path)
 
     async def _rest(self, walker: Walker, until_ns: int) -> None:
         """Leaves a healed cluster alone for as long as the machine was overloaded since last time.
@@ -144,9 +151,7 @@ class WalkFault:
         if self.steps is not None:
             return self._rounds(walker)
         ways = self._usable_ways(walker.context)
-        return Episodes(
-            Dealer(Random(self.seed), walker, ways, ports, self._spent_ns, until_ns)
-        ).steps()
+        return drawn_steps(Dealer(Random(self.seed), walker, ways, ports, self._spent_ns, until_ns))
 
     def _rounds(self, walker: Walker) -> Iterator[Step]:
         """Each second round leaves the winners and the missing points open."""

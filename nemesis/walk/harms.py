@@ -26,7 +26,7 @@ def may_harm(walker: Walker, node: str, way: str) -> bool:
     """A server that has had a disk error may have lost data, so all others must have theirs."""
     if way in DISK_ERRORS and (walker.failing or walker.emptied or walker.removal):
         return False
-    return node not in walker.harmed
+    return node not in (*walker.harmed, *walker.removed)
 
 
 async def harm(walker: Walker, trap: Trap, row: str, for_ms: int = 0) -> None:

@@ -16,7 +16,7 @@ from harness.core.points import DURING, MIDDLE, Points, events_of, point_words
 from harness.core.protocols import FaultContext
 from harness.core.units import SECOND
 from harness.nemesis.disk import disks_of
-from harness.nemesis.walk.abilities import Learnt
+from harness.nemesis.walk.learnt import Learnt
 from harness.nemesis.walk.ways import DISK_ERRORS, WAIT
 
 RARE_BITS, RARE_TURNS = 2, 0.7

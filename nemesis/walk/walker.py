@@ -24,11 +24,12 @@ from harness.nemesis.admin.rejoin import changed_nodes
 from harness.nemesis.network.ports import AtPort
 from harness.nemesis.network.shapes import between
 from harness.nemesis.selectors import majority
-from harness.nemesis.walk.abilities import Abilities, Learnt
+from harness.nemesis.walk.abilities import Abilities
 from harness.nemesis.walk.absence import Absence
 from harness.nemesis.walk.conditions import ASK_S, MOMENT_S, Conditions
 from harness.nemesis.walk.evidence import Evidence
 from harness.nemesis.walk.files import LATE_S, Files
+from harness.nemesis.walk.learnt import Learnt
 from harness.nemesis.walk.links import OPEN, Gates, Separation
 from harness.nemesis.walk.roster import Roster
 from harness.nemesis.walk.snapshots import Snapshots
@@ -93,7 +94,7 @@ class Walker:
         healed_ns: when the cluster last healed.
         far_behind: the nodes that have missed a flood or a compaction.
         has_hit_point: whether the last crash in the middle of some work has met its point.
-        episode: the row of the checklist at which the current steps aim.
+        episode: the name of the move to which the current steps belong.
         waits_s, catch_ups_ns: how long each majority took to serve, and each node to return.
         tries, failures: for each means, how often it was used, and why it had no effect.
         owed: the demands for which the current step blames, even without a proof of the ability.
@@ -175,6 +176,10 @@ class Walker:
     def failing(self) -> str:
         """The node that has had a disk error, if the walk has not restarted it since."""
         return next((node for node, part in self.harmed.items() if part.means != WAIT), "")
+
+    @property
+    def removed(self) -> Sequence[str]:
+        return self.removal[0].nodes if self.removal else ()
 
     @property
     def is_whole(self) -> bool:
@@ -277,8 +282,7 @@ class Walker:
         self.expect(not repairs, REPAIRED)
 
     def _role(self, node: str) -> str:
-        is_removed = self.removal is not None and node in self.removal[0].nodes
-        if node not in self.majority or node in self.stopped or is_removed:
+        if node not in self.majority or node in self.stopped or node in self.removed:
             return walks.AWAY
         if self.leader not in self.majority:
             return walks.MEMBER

@@ -12,7 +12,7 @@ from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of
 from harness.debug.walk_plans import steps_in
 from harness.nemesis.clock import ClockFault
-from harness.nemesis.walk.episodes.agenda import Agenda
+from harness.nemesis.walk.episodes.moves import Activity, Harm
 from harness.nemesis.walk.steps import Heal, Skew
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
@@ -21,7 +21,7 @@ from harness.suite_results.checklist import Checklist, counts_of
 from harness.target.raft.core import Raft
 from tests.programs.leased_raft import leasing
 from tests.support import walks
-from tests.support.walks import CIRCLE, allow_elections_until, hop, planned
+from tests.support.walks import CIRCLE, allow_elections_until, enable_only, hop, planned
 
 walked = partial(walks.walked, rate=30, recovery_timeout=3, min_operations=1)
 
@@ -55,7 +55,7 @@ def test_the_first_walk_of_a_suite_skews_each_clock_and_undoes_it(tmp_path, monk
     assert skewed == {*record.plan.nodes}
     assert counts(record)[rows.SKEW] == 3
     later = replace(prepare_again(planned()), visits=counts(record))
-    monkeypatch.setattr(Agenda, "due", lambda *_: rows.HOP)
+    enable_only(monkeypatch, Activity.ELECTION, Harm.CUT)
     assert not skews(run_quietly(later, tmp_path))
 
 
@@ -65,7 +65,7 @@ def test_a_lease_on_the_wall_clock_is_found_and_needs_the_skew(tmp_path, seed):
     record = walked(tmp_path, seed=seed)
     assert record.ending.exit_code is ExitCode.VIOLATION
     steps = steps_in(plan_of(record), "WK1")
-    steps = steps[: max(at for at, step in enumerate(steps) if step.episode == rows.SKEW) + 1]
+    steps = steps[: max(at for at, step in enumerate(steps) if isinstance(step, Skew)) + 2]
     assert walked(tmp_path, steps, seed=seed).ending.exit_code is ExitCode.VIOLATION
     others = [step for step in steps if not isinstance(step, Skew)]
     assert walked(tmp_path, others, seed=seed).ending.exit_code is ExitCode.VALID

@@ -1,7 +1,6 @@
 """Tests file operations that fail or wait in a walk, on the simulated Raft."""
 
 from functools import partial
-from typing import get_args
 
 import pytest
 
@@ -12,7 +11,8 @@ from harness.core.values import freeze
 from harness.core.verdict import ExitCode, gravest
 from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.walk_plans import steps_in
-from harness.nemesis.walk.episodes import agenda, chances
+from harness.nemesis.walk.episodes.chooser import Chooser
+from harness.nemesis.walk.episodes.moves import Activity, Harm, Move, Role, Trigger
 from harness.nemesis.walk.steps import (
     CrashInWrites,
     Disturbance,
@@ -29,7 +29,7 @@ from harness.runtime.sim.host import SimHost
 from harness.store.upgrade.walks import todays_walk
 from tests.support import walks
 from tests.support.marks import every
-from tests.support.walks import CIRCLE, hop
+from tests.support.walks import CIRCLE, enable_only, hop
 
 walked = partial(walks.walked, rate=30, recovery_timeout=3, min_operations=1)
 ERROR = CrashInWrites(nodes=(1,), way="io-error", writers=1)
@@ -87,7 +87,7 @@ def test_the_user_says_whether_a_restart_may_be_needed(tmp_path, monkeypatch, an
 @pytest.mark.soak
 def test_a_drawn_error_is_followed_by_a_demand_before_any_restart(tmp_path, monkeypatch):
     hang_after_errors(monkeypatch, forever=False)
-    monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.DISK_ERROR)
+    enable_only(monkeypatch, Harm.ERROR)
     record = walked(tmp_path, time_limit=20)
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert "repaired it" in record.ending.sentence
@@ -126,19 +126,33 @@ def test_a_late_confirmation_reaches_a_leader_with_a_write_that_it_cannot_pass_o
     assert late.outcome is not Outcome.OK or late.end > release.ended_ns
 
 
-@pytest.mark.parametrize("event", every(2, get_args(chances.Event)))
-def test_each_drawn_event_overlaps_a_wait_and_repeats_exactly(tmp_path, monkeypatch, event):
-    monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.DISK_WAIT)
-    monkeypatch.setattr(chances, "OVERLAPS", (("writes", event),))
+OVERLAPS = [
+    (Activity.REMOVAL, Trigger.MESSAGE, "remove"),
+    (Activity.ELECTION, Trigger.NEW_LEADER, "hop"),
+    (Activity.TRANSFER, Trigger.ANSWER, "transfer"),
+    (Activity.LONG_CATCH_UP, Trigger.ANSWER, "miss"),
+]
+
+
+@pytest.mark.parametrize(("activity", "trigger", "kind"), every(2, OVERLAPS))
+def test_a_later_move_overlaps_a_wait_and_repeats_exactly(
+    tmp_path, monkeypatch, activity, trigger, kind
+):
+    def choose(_chooser, episode, _last):
+        if episode.walker.waiting:
+            return Move(Role.SAME, activity, trigger, Harm.CUT)
+        return Move(Role.FOLLOWER, Activity.WRITES, Trigger.FILE, Harm.WAIT)
+
+    monkeypatch.setattr(Chooser, "next", choose)
+    monkeypatch.setattr(Chooser, "_draw_subset", lambda _: None)
+    monkeypatch.setattr("harness.nemesis.walk.episodes.MOVES_PER_EPISODE", (2,))
     record = walked(tmp_path, time_limit=13, needs_synchronized_clocks=True)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert tallies_of(record.faults)[0].reached[rows.DISK_WAIT]
     wait = disk_faults(record)[0]
     scenes = zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)
     kinds = {step.kind for step, scene in scenes if wait.began_ns <= scene.began_ns < wait.ended_ns}
-    assert {"members": "remove", "transfer": "transfer", "snapshot": "miss"}.get(
-        event, "hop"
-    ) in kinds
+    assert kind in kinds
     assert run_quietly(prepare_again(plan_of(record)), tmp_path).digest == record.digest
 
 

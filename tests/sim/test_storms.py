@@ -4,7 +4,6 @@ import asyncio
 import json
 from functools import partial
 from itertools import combinations
-from operator import attrgetter
 from pathlib import Path
 
 import pytest
@@ -15,7 +14,8 @@ from harness.core.faults import PART_OF
 from harness.core.verdict import ExitCode
 from harness.core.walks import LIKE, story_of, tallies_of
 from harness.debug.walk_plans import steps_in
-from harness.nemesis.walk.episodes import Episodes, agenda, chances
+from harness.nemesis.walk.episodes import preparation, storms
+from harness.nemesis.walk.episodes.moves import Activity
 from harness.nemesis.walk.steps import Add, Disturbance, Miss, Remove, Stop
 from harness.nemesis.walk.traps import IN_SYNC
 from harness.reports.story import Story
@@ -24,7 +24,7 @@ from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store import load_run
 from harness.target.adapters.raft import RaftTarget
 from tests.support import walks
-from tests.support.walks import hop
+from tests.support.walks import enable_only, hop
 
 walked = partial(walks.walked, rate=50)
 STORM = [
@@ -86,15 +86,15 @@ def test_a_disturbance_finds_the_leader_of_its_time(tmp_path):
 
 @pytest.mark.parametrize("timeouts", ["150,300", "1500,3000"])
 def test_a_drawn_storm_follows_the_failover_and_repeats_exactly(tmp_path, monkeypatch, timeouts):
-    monkeypatch.setattr(agenda.Agenda, "due", lambda *_: rows.STORM)
-    monkeypatch.setattr(Episodes, "_circle", lambda _: iter(()))
+    enable_only(monkeypatch, Activity.STORM)
+    monkeypatch.setattr(preparation, "circle", lambda _: iter(()))
     slowest_ms = int(timeouts.partition(",")[2])
     options = {"election_timeout": timeouts, "time_limit": 5 + slowest_ms / 100}
     record = walked(tmp_path, nemesis="walk:network", rate=20, **options)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     storm = [step for step in steps_in(plan_of(record), "WK1") if step.kind == "disturbance"]
     failovers = max(step.at_ms for step in storm) * 1e6 / tallies_of(record.faults)[0].failover_ns
-    assert chances.STORM_LENGTH / 2 < failovers < 2 * chances.STORM_LENGTH
+    assert storms.STORM_LENGTH / 2 < failovers < 2 * storms.STORM_LENGTH
     assert run_quietly(prepare_again(plan_of(record)), tmp_path).digest == record.digest
 
 
@@ -130,11 +130,3 @@ def test_a_leader_gets_writes_while_it_is_cut_off_and_asked_to_leave(tmp_path):
     cut_ns = min(part.began_ns for part in record.faults if "groups" in part.resolved)
     waiting = [call for call in calls if cut_ns <= call.start < cut_ns + 1e7 < call.end]
     assert sum(call.call.function.changes for call in waiting) >= 4
-
-
-def test_each_row_with_a_weight_names_an_episode(tmp_path, monkeypatch):
-    seen = []
-    monkeypatch.setattr(Episodes, "steps", lambda episodes: seen.append(episodes) or iter(()))
-    walked(tmp_path)
-    for row in rows.ROWS.values():
-        assert bool(row.weight) == (bool(row.episode) and callable(attrgetter(row.episode)(*seen)))

@@ -20,7 +20,8 @@ from harness.debug.walk_plans import steps_in
 from harness.engine.liveness.earlier_wait import earlier_wait_s
 from harness.nemesis.walk import LEFT_OUT, Walk
 from harness.nemesis.walk.conditions import MANY_WRITES
-from harness.nemesis.walk.episodes import agenda, chances, dealer
+from harness.nemesis.walk.episodes.dealer import Dealer
+from harness.nemesis.walk.episodes.moves import Activity, Harm, Role, Trigger
 from harness.nemesis.walk.steps import (
     Add,
     Bridge,
@@ -43,14 +44,10 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.target.adapters.raft import RaftTarget
 from tests.support import walks
-from tests.support.walks import allow_elections_until, hop, with_steps
+from tests.support.walks import allow_elections_until, enable_only, hop, with_steps
 
 # Most of a run's time goes into its calls.
 planned, walked = partial(walks.planned, rate=30), partial(walks.walked, rate=30)
-
-
-def aim_only_at(monkeypatch, row):
-    monkeypatch.setattr(agenda.Agenda, "due", lambda *_: row)
 
 
 def parts(record):
@@ -128,7 +125,7 @@ def seen_by_clients(out, bug, steps, **options):
 @pytest.mark.parametrize(("nodes", "led"), [(3, False), (4, True), (5, True)])
 def test_a_walk_hops_between_bare_majorities(tmp_path, monkeypatch, nodes, led):
     monkeypatch.setattr("harness.core.protocols.FaultContext.led", led)
-    aim_only_at(monkeypatch, rows.HOP)
+    enable_only(monkeypatch, Activity.ELECTION, Harm.CUT)
     record = walked(tmp_path, nemesis="walk:network", nodes=nodes, time_limit=11)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     steps = steps_in(plan_of(record), "WK1")
@@ -294,35 +291,28 @@ def test_few_steps_show_a_bug_to_the_clients(tmp_path, bug, steps):
 
 
 @pytest.mark.parametrize(
-    ("bug", "cut"), [("commit-earlier-term", "election"), ("read-joins-round", "serving")]
+    ("bug", "move"),
+    [
+        ("commit-earlier-term", (Activity.ELECTION, Trigger.NEW_LEADER)),
+        ("read-joins-round", (Activity.WRITES, Trigger.MESSAGE, Role.LEADER)),
+    ],
 )
-def test_drawn_triples_show_what_became_of_unfinished_work(tmp_path, monkeypatch, bug, cut):
-    monkeypatch.setattr(chances, "ENDINGS", (cut,))
-    aim_only_at(monkeypatch, rows.HOP)
+def test_drawn_moves_show_what_became_of_unfinished_work(tmp_path, monkeypatch, bug, move):
+    enable_only(monkeypatch, Harm.CUT, *move)
     options = {"nemesis": "walk:network", "workload": "append", "time_limit": 20}
     assert seen_by_clients(tmp_path, bug, None, **options) is ExitCode.VIOLATION
 
 
 def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, monkeypatch):
-    aim_only_at(monkeypatch, rows.FORMER_LEADER)
+    enable_only(monkeypatch, Role.LEADER, Activity.LONG_CATCH_UP, Trigger.ANSWER)
     record = walked(tmp_path, bug=["whole-log-confirmed"], nemesis="walk:network", time_limit=12)
     assert record.ending.exit_code is ExitCode.VIOLATION
 
 
-def test_a_repaired_node_meets_a_follower_that_has_missed_the_repair(tmp_path, monkeypatch):
-    aim_only_at(monkeypatch, rows.LAGGARD)
-    monkeypatch.setattr(chances, "EXCEPTION", chances.Chance(0))
-    monkeypatch.setattr(chances, "PAUSED_LEADER", chances.Chance(0))
-    monkeypatch.setattr(chances, "ACTIONS", chances.Chance(0))
-    record = walked(tmp_path, nemesis="walk:network", nodes=5, time_limit=9)
+def test_a_larger_cluster_needs_a_follower_that_has_missed_two_majorities(tmp_path, monkeypatch):
+    enable_only(monkeypatch, Activity.ELECTION, Trigger.ANSWER, Harm.CUT)
+    record = walked(tmp_path, nemesis="walk:network", nodes=5, time_limit=12)
     assert tallies_of(record.faults)[0].reached[rows.LAGGARD]
-    scenes = [*zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)]
-    hops = [place for place, (step, _) in enumerate(scenes) if step.kind == "hop"]
-    hops = [place for place in hops if scenes[place][0].episode]
-    before, first, second, third = (scenes[place][1] for place in (hops[0] - 1, *hops[:3]))
-    (deposed,) = (node for node, role in before.roles.items() if role == "leader")
-    assert present(second) - present(first) == present(second) & present(third) == {deposed}
-    assert len(present(third) - present(first) - present(second)) == 1
 
 
 def test_an_answer_that_is_lost_does_no_harm(tmp_path):
@@ -442,10 +432,8 @@ def test_a_refused_action_is_left_out(tmp_path, monkeypatch):
         raise OSError("not now")
 
     monkeypatch.setattr(RaftTarget, "compact", refuse)
-    monkeypatch.setattr(dealer, "TIME_SHARE", 1)
-    monkeypatch.setattr(chances, "ACTIONS", chances.Chance(1))
     monkeypatch.setitem(LEFT_OUT, "network", WAYS.keys() - {"hold", "compact"})
-    aim_only_at(monkeypatch, rows.HOP)
+    enable_only(monkeypatch, Activity.ACTION)
     record = walked(tmp_path, nemesis="walk:network", time_limit=10)
     assert [part.resolved[LIKE] for part in parts(record)].count("snapshot") == 2
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
@@ -468,8 +456,9 @@ def test_a_wrong_plan_is_refused(wrong):
         Walk().fault(FaultSpec("walk", {"order": ("n1",), "seed": 1, "ways": (), **wrong}))
 
 
-def test_a_first_repair_has_a_tail_beyond_the_successors_snapshot(tmp_path, monkeypatch):
-    aim_only_at(monkeypatch, rows.FORMER_LEADER)
+def test_a_long_catch_up_has_a_tail_beyond_the_successors_log(tmp_path, monkeypatch):
+    enable_only(monkeypatch, Role.LEADER, Activity.LONG_CATCH_UP)
+    monkeypatch.setattr(Dealer, "coin", lambda _: True)
     record = walked(tmp_path, nemesis="walk:network", time_limit=6)
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     scenes = zip(steps_in(plan_of(record), "WK1"), story_of(record.faults), strict=True)

@@ -22,7 +22,7 @@ def usual_rows(spec: RunSpec) -> dict[str, int]:
     names = {("crash:copies",): [ALL_LOSE_POWER], ("walk",): [*ROWS]}.get(spec.nemeses, [])
     if mode_of(spec).chooses_steps:
         names += FAILOVER, RETURN, HOP, FORMER_LEADER
-    return {name: ROWS[name].usual for name in names}
+    return dict.fromkeys(names, 1)
 
 
 def turns(

@@ -2,7 +2,10 @@
 
 from dataclasses import replace
 
+from harness.core.checklist import HOP
 from harness.core.values import freeze, thaw
+from harness.nemesis.walk.episodes import chooser
+from harness.nemesis.walk.episodes.moves import FOR_ROWS, MOVES
 from harness.nemesis.walk.steps import Ending, Heal, Hop, stored_steps
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
@@ -46,6 +49,23 @@ def walked(out, steps=None, **options):
     """Makes a run, and returns its record."""
     plan = planned(**options)
     return run_quietly(prepare_again(plan if steps is None else with_steps(plan, steps)), out)
+
+
+def enable_only(monkeypatch, *values):
+    """Lets walks choose only the moves that have all these values.
+
+    If none of them is possible, a walk makes an election with a cut.
+    """
+    wanted = [move for move in MOVES if {*values} <= {*move}]
+    choose = chooser.Chooser.next
+
+    def choose_wanted(self, episode, last):
+        possible = [move for move in wanted if chooser.is_possible(episode, move)]
+        self._enabled = possible or [FOR_ROWS[HOP]]
+        return choose(self, episode, last)
+
+    monkeypatch.setattr(chooser.Chooser, "_draw_subset", lambda _: None)
+    monkeypatch.setattr(chooser.Chooser, "next", choose_wanted)
 
 
 def allow_elections_until(monkeypatch, term):

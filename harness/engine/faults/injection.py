@@ -15,6 +15,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from harness.core.clients.user_code import returned
 from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
@@ -122,6 +123,7 @@ class Injector:
     paced: bool = False
     repeats_exactly: bool = field(default=False, kw_only=True)
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
+    shared_counts: Path | None = field(default=None, kw_only=True)
     records: dict[str, FaultRecord] = field(default_factory=dict)
     wholes: set[str] = field(default_factory=set, init=False)
     done: bool = False
@@ -243,6 +245,7 @@ class Injector:
             repairs=self.repairs,
             promises=self.promises,
             starved_ns=self.starved_ns,
+            shared_counts=self.shared_counts,
             fails_over=self.promises.failover != OFF,
         )
         self._seen.points.visits.update(self.visits)

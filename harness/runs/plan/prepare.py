@@ -251,6 +251,7 @@ def without_marks(run: PreparedRun, refusal: str) -> SystemRun:
         stop_s=run.stop_s,
         checks_live=run.checks_live,
         visits=run.visits,
+        shared_counts=run.shared_counts,
     )
 
 

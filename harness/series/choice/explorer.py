@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from math import floor, inf
 from typing import cast
 
-from harness.core.checklist import ROWS, allowed_rows, promised_rows
+from harness.core.checklist import allowed_rows, promised_rows
 from harness.core.modes import COPY_SEARCH, mode_of
 from harness.core.nemeses.names import BUILT_IN, parse_fault
 from harness.core.plan import FLAGS, RunSpec
@@ -34,7 +34,7 @@ from harness.runs.plan.workload import filling_share
 from harness.series.choice import swarm
 from harness.series.choice.feedback import Feedback
 from harness.series.choice.pace import Pace
-from harness.series.choice.progress import Progress, due
+from harness.series.choice.progress import Progress, eligible
 from harness.series.choice.rotation import Rotation
 from harness.series.choice.scenarios import (
     ALL,
@@ -203,9 +203,8 @@ class Explorer:
         return self._cut_copies_s is None and self._pace.has_time(COPIES.mode, nodes, left_s)
 
     def _due(self, groups: list[str]) -> str:
-        if not self._space.walks:
-            return self._shares.due(groups)
-        return due([self._groups[name] for name in groups], self._progress).name
+        candidates = eligible([self._groups[name] for name in groups], self._progress)
+        return self._shares.due([group.name for group in candidates])
 
     def _owes_restart(self) -> bool:
         space = self._space
@@ -264,7 +263,7 @@ class Explorer:
             yield spec
             wall_s = spec.time_limit_s + self._pace.overhead_s(spec.nodes) if is_real else 0.0
             self.begin(choice.group, spec)
-            reached = {row: ROWS[row].usual for row in self._groups[choice.group].rows}
+            reached = dict.fromkeys(self._groups[choice.group].rows, 1)
             turn = Turn(choice.group, choice.scenario, spec, ExitCode.VALID, wall_s)
             self.learn(replace(turn, reached=reached))
             left_s -= wall_s

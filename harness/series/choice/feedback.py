@@ -12,7 +12,7 @@ from harness.analysis.walk_remarks import (
     broken_method,
     slow_elections,
 )
-from harness.core.checklist import FAILED_IN, LEARNT, ROWS
+from harness.core.checklist import FAILED_IN, LEARNT
 from harness.core.history.payloads import SMALL
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.modes import mode_asked_by, mode_of
@@ -135,9 +135,10 @@ class Feedback:
         spec = turn.spec
         is_inconclusive = turn.exit_code is ExitCode.INADEQUATE
         self._learn_disk(turn)
-        for row in (row for row in ROWS if FAILED_IN + row in turn.reached):
-            subject = f"more power losses for “{ROWS[row].words.replace(', ', ' ')}”"
-            self._of_walks[subject] = "a walk failed after one"
+        for name in turn.reached:
+            if name.startswith(FAILED_IN):
+                subject = f"more power losses in {name.removeprefix(FAILED_IN)}"
+                self._of_walks[subject] = "a walk failed after one"
         if turn.tally:
             self._learn_walk(turn, turn.tally)
         if turn.exit_code is ExitCode.VIOLATION:

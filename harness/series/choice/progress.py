@@ -1,18 +1,14 @@
-"""The rule that chooses the runs of a cluster: first the needed rows, then the least visited."""
+"""Which groups of a cluster's suite may have the next run. Those for needed rows come first."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from statistics import fmean
 
-from harness.core.checklist import ROWS
 from harness.series.choice.scenarios import Group
 from harness.suite_results.checklist import Checklist
 
-IN_VAIN = 2 / 3
-"""A run that reaches nothing counts as this part of a visit, because a row may be out of reach."""
 MOST_TRIES = 3
 """A needed row gives a group the first place for at most this number of runs."""
 OTHERS_PER_HEAVY_RUN = 16
@@ -39,8 +35,8 @@ class Progress:
         return Checklist(self.counts, self.allowed).lacking
 
 
-def due(groups: Sequence[Group], progress: Progress) -> Group:
-    """The group of the next run. Among equals it is the first, so the cheapest must come first."""
+def eligible(groups: Sequence[Group], progress: Progress) -> Sequence[Group]:
+    """Of several urgent groups it is only the first, so the cheapest must come first."""
     running, ended = Counter(progress.running.values()), progress.ended
     under_way = {row for group in groups if running[group.name] for row in group.rows}
     lacking = {*progress.lacking} - under_way
@@ -51,23 +47,9 @@ def due(groups: Sequence[Group], progress: Progress) -> Group:
         and ended[group.name] < (1 if group.is_urgent else MOST_TRIES)
     ]
     untried = (group for group in groups if not (running[group.name] or ended[group.name]))
-    if first := decisive or [group for group in untried if group.is_urgent]:
-        return first[0]
-
+    if first := decisive or [group for group in untried if group.is_urgent or group.rows]:
+        return first[:1]
     heavy = sum(running[group.name] for group in groups if group.is_heavy)
     if running.total() - heavy < OTHERS_PER_HEAVY_RUN * heavy:
-        groups = [group for group in groups if not group.is_heavy] or groups
-
-    def fullness(group: Group) -> float:
-        """Half of the next run counts, so that the groups with a low weight begin late."""
-        return (_visits(group, progress) + running[group.name] + 0.5) / group.weight
-
-    return min(groups, key=fullness)
-
-
-def _visits(group: Group, progress: Progress) -> float:
-    """How many usual runs the counts of a group's rows are worth."""
-    runs = progress.ended[group.name]
-    rows = [row for row in group.rows if row in progress.allowed]
-    depths = [min(runs, progress.counts[row] / ROWS[row].usual) for row in rows]
-    return max(IN_VAIN * runs, fmean(depths or [runs]))
+        return [group for group in groups if not group.is_heavy] or groups
+    return groups

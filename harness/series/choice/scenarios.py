@@ -73,8 +73,7 @@ class Group:
     """Scenarios that take turns.
 
     Attributes:
-        weight: its share of a cluster's runs, or of another system's time. It counts in proportion
-            to the weights of the other groups that have a possible run.
+        weight: its share of the time, among the groups that have a possible run.
         least_budget_s: a suite with a smaller budget leaves the group out.
         is_urgent: whether it gets one early run, however low its weight is.
         is_heavy: whether its runs keep a processor busy, unlike walks, which mostly wait.
@@ -121,7 +120,7 @@ _WALK = Scenario(
     LOSSES,
     rate=100.0,
     datasets=(*[SMALL] * 3, LARGE, *[SMALL] * 16),
-    lengths=(1, 2, 2, 2, 2, 3, 2, 4),
+    lengths=(1, 2, 3, 4, 3, 4),
     shortest_s=20,
     milder=("walk:servers", "walk:disks"),
 )
@@ -165,29 +164,21 @@ _CLUSTER_SCENARIOS = (
     _SWARM,
 )
 
-_OF_HOPS = checklist.HOP, checklist.FORMER_LEADER
-_OF_SMALL_WALKS = tuple(
-    name for name, row in checklist.ROWS.items() if row.least_nodes <= _WALK.nodes
-)
-WALKS = Group("walk", 6, (_WALK,), rows=_OF_SMALL_WALKS)
+_OF_WALKS = tuple(name for name, row in checklist.ROWS.items() if row.least_nodes <= _WALK.nodes)
+_OF_ONE_NODE = _POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR
+WALKS = Group("walk", 62, (_WALK,), rows=_OF_WALKS)
 CLUSTER = (
-    Group("copies", 0.5, (COPIES,), 60, is_urgent=True, rows=(checklist.ALL_LOSE_POWER,)),
+    Group("copies", 0.3, (COPIES,), 60, is_urgent=True, rows=(checklist.ALL_LOSE_POWER,)),
     WALKS,
-    Group("small network walk", 2.8, (_SMALL_NETWORK_WALK,), rows=_OF_HOPS),
-    Group("network walk", 1.8, (_NETWORK_WALK,), rows=_OF_HOPS),
-    Group("cluster states", 1.8, (_CLUSTER_STATES,), least_budget_s=120, is_heavy=True),
-    Group("cluster", 1.1, _CLUSTER_SCENARIOS, is_heavy=True),
-    Group("states", 0.6, (STATES,), is_heavy=True),
-    Group(
-        "single node", 0.6, (_POWER, _RESTARTS, _LOST_SYNC, _SLOW_READERS, _IO_ERROR), is_heavy=True
-    ),
+    Group("small network walk", 12, (_SMALL_NETWORK_WALK,), is_urgent=True),
+    Group("network walk", 11, (_NETWORK_WALK,), is_urgent=True),
+    Group("cluster states", 9, (_CLUSTER_STATES,), least_budget_s=120, is_heavy=True),
+    Group("cluster", 3, _CLUSTER_SCENARIOS, is_heavy=True),
+    Group("states", 2, (STATES,), is_heavy=True),
+    Group("single node", 1.5, _OF_ONE_NODE, is_heavy=True),
 )
-"""For a system that can walk. The cheapest way to a needed row comes first.
-
-The network walks and the cluster's crash states begin before the third run of ``WALKS``, even if
-these reach few rows. On shared cores, a later start would leave them no run within five minutes.
-"""
-BESIDE_CLUSTER, BRIEFLY = 8, 0.5
+"""For a system that can walk. The cheapest way to a needed row comes first."""
+BESIDE_CLUSTER, BRIEFLY = 25, 0.5
 """The weight of a cluster's other services and of its isolation levels, and that of short runs."""
 
 SCENARIOS = (
@@ -245,11 +236,11 @@ def groups_for(space: SearchSpace, budget_s: float) -> list[Group]:
     if space.walks:
         has_predicates = CLOSED_PREDICATE in space.workloads
         groups = [
+            Group("conflicts", BRIEFLY if transactions else 0, (_CONFLICTS,), is_urgent=True),
+            Group("phantoms", BRIEFLY if has_predicates else 0, (_PHANTOMS,), is_urgent=True),
             *CLUSTER,
             Group("services", BESIDE_CLUSTER if space.services else 0, SERVICE_SCENARIOS),
             Group("transactions", BESIDE_CLUSTER if has_levels else 0, (TRANSACTIONS,)),
-            Group("conflicts", BRIEFLY if transactions else 0, (_CONFLICTS,), is_urgent=True),
-            Group("phantoms", BRIEFLY if has_predicates else 0, (_PHANTOMS,), is_urgent=True),
         ]
     else:
         is_simple = space.sizes == [1] and not has_levels

@@ -1,4 +1,4 @@
-"""Shares the time of a suite without walks: the group furthest behind its share goes next."""
+"""Shares the time of a suite: the group furthest behind its share goes next."""
 
 from __future__ import annotations
 

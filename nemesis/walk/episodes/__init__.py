@@ -1,187 +1,180 @@
-"""Draws the steps of a walk. An *episode* aims at one row of the checklist, and then heals.
+"""Draws the steps of a walk.
 
-The table in :mod:`harness.core.checklist` names the episode of each row, and its weight.
+An *episode* has one to three moves, whose harms overlap. Then a bare majority needs the victim, and
+the cluster heals.
 
-- ``agenda``: chooses the row.
-- ``hops``, ``returns``, ``operators``, ``disks``, ``storms``, ``clocks``: the episodes.
-- ``triples``: draws three hops in a row, with their ``ingredients``.
-- ``dealer``: makes all random choices, from the table of ``chances``.
+- ``moves``: the table of all moves. ``chooser``: picks the next one.
+- ``activities``, ``members``, ``redraws``, ``storms``: what a victim does in a move.
+- ``episode``: the triggers, the harms, and the hops that need the victim.
+- ``dealer``: draws the details, such as sizes.
+- ``preparation``: the steps before the first episode.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
-from itertools import takewhile
-from math import inf
-from operator import attrgetter
+from collections.abc import Callable, Iterator, Mapping
 
 from harness.core import checklist as rows
-from harness.core.operators import ADD
-from harness.core.units import MILLISECOND, SECOND
-from harness.core.walks import WORKED
+from harness.core.units import SECOND
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
-from harness.nemesis.walk.demands import PATIENCE
-from harness.nemesis.walk.episodes.agenda import EPISODE_FAILOVERS, Agenda
-from harness.nemesis.walk.episodes.clocks import Clocks
+from harness.nemesis.walk.episodes import activities, members, preparation, redraws, storms
+from harness.nemesis.walk.episodes.chooser import Chooser, is_possible
 from harness.nemesis.walk.episodes.dealer import Dealer
-from harness.nemesis.walk.episodes.disks import Disks
-from harness.nemesis.walk.episodes.hops import Hops
-from harness.nemesis.walk.episodes.operators import Operators
-from harness.nemesis.walk.episodes.returns import Returns
-from harness.nemesis.walk.episodes.storms import Storms
-from harness.nemesis.walk.episodes.triples import Triples
-from harness.nemesis.walk.steps import Heal, Step, Without
+from harness.nemesis.walk.episodes.episode import Episode
+from harness.nemesis.walk.episodes.moves import (
+    FOR_ROWS,
+    OF_ABSENT_NODES,
+    OF_SERVING_NODES,
+    Activity,
+    Harm,
+    Move,
+    Role,
+    Trigger,
+)
+from harness.nemesis.walk.steps import Heal, Release, Step, Without
 
+MOVES_PER_EPISODE = 1, 2, 3
+MOST_REPEATS = 4
 CLOSING_SHARE = 0.2
 """A walk takes each node away again only if this share of its time is enough."""
-CIRCLE_SHARE = 0.4
-"""A slow walk makes the circle only if this share of its time is enough. Other hops count too."""
-SMALLEST = 3
-_OF_OPENINGS = "openings", "ms of openings", "ms of failovers"
-_ON_THE_WAY = rows.RETURN, rows.HOP
-"""Other episodes reach these rows too."""
+AFTER_STALLS_SHARE = 0.08
+"""It also does so after a stall, in at most this share of its time."""
 _FIRST = rows.SKEW, rows.LOST_VOLUME
 """A walk begins with these rows, until the suite has reached them."""
-_MISS_WRITES = (
-    rows.RETURN,
-    rows.CUT_CATCH_UP,
-    rows.IN_CATCH_UP,
-    rows.AFTER_REQUEST,
-    rows.ABSENT_REMOVED,
-    rows.LOST_VOLUME,
-)
+
+_ACTIVITIES: Mapping[Activity, Callable[[Episode, Move], Iterator[Step]]] = {
+    Activity.WRITES: activities.writes,
+    Activity.SHORT_CATCH_UP: activities.catch_up,
+    Activity.LONG_CATCH_UP: activities.catch_up,
+    Activity.START: activities.start,
+    Activity.ELECTION: activities.election,
+    Activity.ACTION: activities.action,
+    Activity.TRANSFER: activities.transfer,
+    Activity.REMOVAL: members.removal,
+    Activity.ADDITION: members.addition,
+    Activity.STORM: storms.storm,
+    Activity.REDRAWS: redraws.redraws,
+}
 
 
-class Episodes:
-    """Chooses the episodes, and the steps on the healed cluster between them."""
+def drawn_steps(dealer: Dealer) -> Iterator[Step]:
+    """Even after its time, a walk tries what a suite needs, and some hops."""
+    walker = dealer.walker
+    length_ns = dealer.until_ns - walker.now()
+    opening_ns = yield from preparation.opening(dealer)
+    dealer.failover_s = max(dealer.failover_s, walker.tally.failover_ns / SECOND)
+    has_closing = not dealer.is_slow or opening_ns < CLOSING_SHARE * length_ns
+    if has_closing:
+        dealer.until_ns -= min(opening_ns, round(CLOSING_SHARE * length_ns))
+    yield from _first_rows(dealer)
+    for prepare in (preparation.first_requests, preparation.circle):
+        yield from prepare(dealer)
+        yield from _heal(dealer)
+    chooser = Chooser(dealer)
+    while not dealer.is_late:
+        yield from _episode(dealer, chooser)
+    yield from _last_rows(dealer)
+    if has_closing:
+        yield from preparation.without_each(dealer)
 
-    def __init__(self, dealer: Dealer) -> None:
-        self.dealer, self.walker = dealer, dealer.walker
-        self._triples = Triples(dealer, dealer.walker)
-        self.hops = Hops(dealer, self._triples)
-        self.operators = Operators(dealer)
-        self.returns = Returns(dealer, dealer.walker)
-        self.disks = Disks(dealer, dealer.walker, self.returns, self.operators)
-        self.storms = Storms(dealer)
-        self.clocks = Clocks(dealer)
 
-    def steps(self) -> Iterator[Step]:
-        """Even after its time, a walk tries what a suite needs, one catch-up and some hops."""
-        dealer, walker = self.dealer, self.walker
-        length_ns = dealer.until_ns - walker.now()
-        opening_ns = yield from self._opening()
-        dealer.failover_s = max(dealer.failover_s, walker.tally.failover_ns / SECOND)
-        has_closing = not dealer.is_slow or opening_ns < CLOSING_SHARE * length_ns
-        if has_closing:
-            dealer.until_ns -= min(opening_ns, round(CLOSING_SHARE * length_ns))
-        agenda = self._agenda()
-        yield from self._first_rows(agenda)
-        yield from self.operators.first_tries()
-        yield from self._heal()
-        yield from self._circle()
-        if walker.tally.learnt.get(WORKED + ADD) and agenda.is_untried(rows.MEMBERS):
-            yield from self._episode(agenda, rows.MEMBERS)  # The first try was only the easy one.
-        while walker.now() < dealer.until_ns:
-            yield from self._episode(agenda, agenda.due(self._possible(), walker.tally.reached))
-        possible = self._possible()
-        for row in *rows.needed_rows(possible), rows.IN_CATCH_UP, rows.HOP:
-            is_done = row in agenda.tried or (row in _ON_THE_WAY and row in walker.tally.reached)
-            if row in possible and rows.ROWS[row].episode and not (is_done or row in _FIRST):
-                yield from self._episode(agenda, row)
-        if has_closing:
-            yield from self._without_each()
+def _first_rows(dealer: Dealer) -> Iterator[Step]:
+    """A row may end each walk with a violation, so only few walks begin with it."""
+    learnt = dealer.walker.learnt
+    for row in _FIRST:
+        tries, episode = f"beginnings with {row}", Episode(dealer, dealer.walker)
+        is_due = not learnt.earlier.get(row) and learnt[tries] < REFUSALS
+        if is_due and is_possible(episode, FOR_ROWS[row]):
+            learnt.add(tries)
+            yield from _move(episode, FOR_ROWS[row])
+            yield from _heal(dealer)
 
-    def _opening(self) -> Generator[Step, None, int]:
-        """Takes each node away once. Returns how long this takes.
 
-        Real servers are spared this if they have served without each node in an earlier walk. A
-        simulated walk must repeat exactly without its suite.
-        """
-        walker, tally, learnt = self.walker, self.walker.tally, self.walker.learnt
-        count, took, failover = (f"{name} on {len(walker.order)} nodes" for name in _OF_OPENINGS)
-        if learnt[count] and not walker.context.seen.repeats_exactly:
-            walker.spared.update(walker.order)
-            tally.failover_ns = learnt[failover] * MILLISECOND // learnt[count]
-            return learnt[took] * MILLISECOND // learnt[count]
-        yield from self._without_each()
-        if walker.spared == {*walker.order}:
-            learnt.add(count)
-            learnt.add(took, tally.opening_ns // MILLISECOND)
-            learnt.add(failover, tally.failover_ns // MILLISECOND)
-        return tally.opening_ns
+def _last_rows(dealer: Dealer) -> Iterator[Step]:
+    """Makes the moves for those needed rows that chance has left out, and some hops."""
+    walker = dealer.walker
+    dealer.left_out = ()
+    for row in *rows.needed_rows(rows.allowed_rows(dealer.allowed, len(walker.order))), rows.HOP:
+        episode, move = Episode(dealer, walker), FOR_ROWS.get(row)
+        if not move or row in (*_FIRST, *walker.tally.reached) or not is_possible(episode, move):
+            continue
+        if row == rows.ALL_LOSE_POWER and dealer.usable([ways.POWER]):
+            dealer.left_out = (ways.KILL,)
+        yield from _move(episode, move)
+        dealer.left_out = ()
+        if row == rows.HOP:
+            yield from _labelled(episode.need_victim(), move)
+        yield from _heal(dealer)
 
-    def _first_rows(self, agenda: Agenda) -> Iterator[Step]:
-        """A row may end each walk with a violation, so only few walks begin with it."""
-        learnt = self.walker.learnt
-        for row in _FIRST:
-            tries = f"beginnings with {row}"
-            if row in self._possible() and not learnt.earlier.get(row) and learnt[tries] < REFUSALS:
-                learnt.add(tries)
-                yield from self._episode(agenda, row)
 
-    def _agenda(self) -> Agenda:
-        dealer, walker = self.dealer, self.walker
-        crashes = "with" if ways.KILL in dealer.allowed else "without"
-        episode_ms = 1000 * EPISODE_FAILOVERS * dealer.failover_s
-        ahead_ms = {row: episode_ms * dealer.rng.random() for row in rows.ROWS}
-        return Agenda(walker.learnt, f"on {len(walker.order)} nodes {crashes} crashes", ahead_ms)
+def _episode(dealer: Dealer, chooser: Chooser) -> Iterator[Step]:
+    walker = dealer.walker
+    episode = Episode(dealer, walker)
+    move = chooser.first(episode)
+    yield from _repeated(episode, move)
+    for _ in range(dealer.rng.choice(MOVES_PER_EPISODE) - 1):
+        if episode.has_stalled or dealer.is_late:
+            break
+        move = chooser.next(episode, move)
+        yield from _repeated(episode, move)
+    if not (episode.has_stalled or (dealer.is_late and dealer.is_slow)):
+        yield from _labelled(_end(episode, move), move)
+    yield from _heal(dealer)
+    has_time = dealer.spent_ns[Without] <= AFTER_STALLS_SHARE * dealer.spent_ns.total()
+    if episode.has_stalled and has_time:
+        yield from preparation.without_each(dealer)
 
-    def _circle(self) -> Iterator[Step]:
-        walker, abilities = self.walker, self.walker.abilities
-        is_settled = abilities.has_passed_circle or abilities.failed_circles >= REFUSALS
-        if not (is_settled or walker.tally.needed):
-            until_ns = walker.now() + self._circle_ns()
-            yield from takewhile(lambda _: walker.now() < until_ns, self.hops.circle())
-            yield from self._heal()
 
-    def _circle_ns(self) -> float:
-        """Without the circle, a silent majority is only a doubt. But episodes need time too.
+def _repeated(episode: Episode, move: Move) -> Iterator[Step]:
+    """Unfinished work matters most if the next try to finish it is interrupted too."""
+    dealer, walker = episode.dealer, episode.walker
+    again = move._replace(role=Role.SAME) if move.activity in OF_ABSENT_NODES else move
+    yield from _move(episode, move)
+    is_complete = move.trigger is Trigger.ANSWER or move.activity is Activity.REDRAWS
+    for _ in range(0 if is_complete else dealer.size(MOST_REPEATS)):
+        has_missed = move.trigger is Trigger.FILE and not walker.has_hit_point
+        is_over = has_missed or episode.has_stalled or dealer.is_late or walker.is_healed
+        if is_over or not is_possible(episode, again):
+            return
+        yield from _move(episode, again)
 
-        Only the walk in which it costs least, on three nodes without restarts, always finishes it.
-        """
-        dealer, count = self.dealer, len(self.walker.order)
-        if count == SMALLEST and ways.KILL not in dealer.allowed:
-            return inf
-        share_ns = CIRCLE_SHARE * (dealer.until_ns - self.walker.now())
-        needed_ns = count * dealer.failover_s * SECOND
-        if dealer.is_slow:
-            return share_ns if needed_ns <= share_ns else 0
-        return max(share_ns, 2 * PATIENCE * needed_ns)
 
-    def _possible(self) -> list[str]:
-        dealer, walker = self.dealer, self.walker
-        means = {*filter(dealer.works, dealer.allowed), *ways.questions_of(walker.context.target)}
-        if not walker.gates.exist:
-            means.discard(ways.HOLD)
-        possible = rows.allowed_rows(means, len(walker.order))
-        if ways.KILL in means:  # Without points, the node crashes at the end of its catch-up.
-            possible.append(rows.IN_CATCH_UP)
-        left_out = [*filter(dealer.has_failed_in, (rows.ALL_LOSE_POWER, rows.TWO_CRASHES))]
-        if rows.cannot_skew(walker.learnt.earlier):
-            left_out.append(rows.SKEW)
-        if not walker.spared:  # No node can miss a write.
-            left_out += _MISS_WRITES
-        return [row for row in possible if row not in left_out]
+def _move(episode: Episode, move: Move) -> Iterator[Step]:
+    walker = episode.walker
+    walker.episode = move.name
+    if move.activity in OF_SERVING_NODES and not (walker.is_serving or walker.removal):
+        # A plain return to the old leader would repair the last harm before it could show.
+        yield from _labelled(episode.meet_victim(), move)
+    if episode.has_stalled:
+        return
+    episode.aim_at(move.role)
+    yield from _labelled(_ACTIVITIES[move.activity](episode, move), move)
+    is_done = move.trigger is Trigger.FILE or move.activity is Activity.REDRAWS
+    if not (is_done or episode.has_stalled):
+        yield from _labelled(episode.harm(move), move)
 
-    def _episode(self, agenda: Agenda, row: str) -> Iterator[Step]:
-        walker, began_ns = self.walker, self.walker.now()
-        walker.episode, self._triples.has_stalled = row, False
-        self.dealer.is_first_try = agenda.is_untried(row)
-        steps: Iterator[Step] = attrgetter(rows.ROWS[row].episode)(self)()
-        yield from (step.but(episode=row) for step in steps)
-        yield from self._heal()
-        agenda.add(row, walker.now() - began_ns)
-        if self._triples.has_stalled and self.dealer.has_time_for(Without):
-            yield from self._without_each()
 
-    def _heal(self) -> Iterator[Step]:
-        if not self.walker.is_healed:
-            yield Heal()
+def _end(episode: Episode, last: Move) -> Iterator[Step]:
+    """An operation that has just begun to wait outlasts a change of the leader."""
+    dealer, walker = episode.dealer, episode.walker
+    if walker.waiting and last.harm is Harm.WAIT:
+        activity = Activity.SHORT_CATCH_UP if episode.victim == walker.leader else Activity.ELECTION
+        sees_leader = activity is Activity.ELECTION and walker.sees_elections
+        trigger = Trigger.NEW_LEADER if sees_leader else Trigger.ANSWER
+        if is_possible(episode, move := Move(Role.SAME, activity, trigger, Harm.CUT)):
+            yield from _ACTIVITIES[activity](episode, move)
+    if walker.waiting:
+        episode.victim = walker.waiting[0]
+        yield Release(after_ms=dealer.size(dealer.ms(1)), tail=dealer.size(2))
+    episode.victim = walker.failing or episode.victim
+    yield from members.end_removal(episode) if walker.removal else episode.need_victim()
 
-    def _without_each(self) -> Iterator[Step]:
-        """The leader comes last, so that there is only one election."""
-        walker = self.walker
-        for node in walker.order[::-1]:
-            if node not in walker.tally.needed:
-                yield Without(nodes=self.dealer.at(node), way=walker.usual_way)
+
+def _labelled(steps: Iterator[Step], move: Move) -> Iterator[Step]:
+    return (step.but(episode=move.name) for step in steps)
+
+
+def _heal(dealer: Dealer) -> Iterator[Step]:
+    if not dealer.walker.is_healed:
+        yield Heal()

@@ -1,36 +1,36 @@
-"""Makes the random choices of a walk, among the ways that are allowed and that work."""
+"""Draws the details of a walk's steps, among the ways that are allowed and that work."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from itertools import permutations
 from math import exp, log
 from random import Random
-from typing import Any, TypeVar
 
 from harness.core.checklist import FAILED_IN
 from harness.core.operators import actions_of, operator_of
+from harness.nemesis.selectors import majority
 from harness.nemesis.walk import ways
 from harness.nemesis.walk.abilities import REFUSALS
 from harness.nemesis.walk.demands import PATIENCE
-from harness.nemesis.walk.episodes import chances
-from harness.nemesis.walk.episodes.chances import Chance
-from harness.nemesis.walk.steps import Hop, Step
+from harness.nemesis.walk.steps import Hop, Late, Step
 from harness.nemesis.walk.traps import IN_SYNC, Where
 from harness.nemesis.walk.walker import Walker
 
-TIME_SHARE = 0.08
-"""A kind of step that is not needed for the hops gets at most this share of the time."""
 LEAST_FAILOVER_S = 0.4
 """A system without elections has no failover, but its steps need time too."""
-
-Card = TypeVar("Card")
+SLOW_FAILOVER_S = 2.5
+"""With a slower failover, hops spare the servers their time-outs. They reset connections, and have
+no stars. Tails are short, because calls pile up in an election."""
+MOST_POINTS, MOST_MESSAGES, MOST_ROUNDS, MOST_WRITES = 16, 12, 6, 15
+"""The largest sizes that do not depend on the server. A request and its answer are two rounds."""
 
 
 @dataclass(slots=True)
 class Dealer:
-    """The episodes only read the state of the ``walker``.
+    """It only reads the state of the ``walker``.
 
     Attributes:
         allowed: the ways of the plan.
@@ -38,7 +38,7 @@ class Dealer:
         spent_ns: the time of the steps so far, by their class.
         until_ns: when the episodes should be over.
         failover_s: the time of the first failover.
-        is_first_try: whether no episode of the suite has aimed at the current row before.
+        left_out: the ways that the current episode does without.
     """
 
     rng: Random
@@ -48,71 +48,56 @@ class Dealer:
     spent_ns: Counter[type[Step]]
     until_ns: int
     failover_s: float = LEAST_FAILOVER_S
-    is_first_try: bool = False
-    _decks: dict[tuple[Any, ...], list[Any]] = field(default_factory=dict)
+    left_out: Collection[str] = ()
 
     @property
     def is_slow(self) -> bool:
-        return self.failover_s > chances.SLOW_FAILOVER_S
+        return self.failover_s > SLOW_FAILOVER_S
 
     @property
-    def hop_limit_ms(self) -> int:
-        waits_s = sorted(self.walker.waits_s) or [0]
-        return round(1000 * PATIENCE * max(self.failover_s, waits_s[len(waits_s) * 9 // 10]))
+    def is_late(self) -> bool:
+        return self.walker.now() >= self.until_ns
 
-    def draws(self, chance: Chance) -> bool:
-        if chance.is_hard and self.is_first_try:
-            return True
-        is_special = self.is_slow and chance.if_slow is not None
-        return self.rng.random() < ((chance.if_slow or 0) if is_special else chance.usual)
+    def coin(self) -> bool:
+        return self.rng.random() < 1 / 2
 
-    def deal(self, cards: Iterable[Card]) -> Card:
-        """The next card of a shuffled deck."""
-        deck = tuple(cards)
-        rest: list[Card] = self._decks.setdefault(deck, [])
-        if not rest:
-            rest += self.rng.sample(deck, len(deck))
-        return rest.pop()
+    def rarely(self) -> bool:
+        return self.rng.random() < 1 / 8
 
-    def size(self, sizes: Sequence[int]) -> int:
-        """The next card, or the largest one in a first try."""
-        return max(sizes) if self.is_first_try else self.deal(sizes)
-
-    def least_tried(self, deck: str, cards: Sequence[Card]) -> Card:
-        """Deals from a deck that lasts longer than a walk, so the suite's earlier walks count."""
-        learnt, counts = self.walker.learnt, Counter(cards)
-        names = {card: f"tries of {deck} {card}" for card in counts}
-        card = min(counts, key=lambda one: (learnt[names[one]] + self.rng.random()) / counts[one])
-        learnt.add(names[card])
-        return card
-
-    def point(self, way: str = ways.KILL) -> Where:
-        """Where a step with this way harms its server. A simulated one cannot resume a stall."""
-        if self.walker.traps.can_aim and ways.STALL in self.allowed:
-            return None
-        if way == ways.WAIT:
-            return IN_SYNC
-        if way in ways.DISK_ERRORS or ways.STALL not in self.allowed:
-            return ""
-        return self.rng.randrange(self.deal(chances.MOST_POINTS))
+    def size(self, most: int) -> int:
+        """A number from 0 to ``most``. Each order of magnitude is equally likely."""
+        return min(most, int(exp(self.rng.uniform(0, log(most + 2)))) - 1)
 
     def time_ms(self, failovers: tuple[float, float]) -> int:
         """A time from a range. Each order of magnitude is equally likely."""
         shortest, longest = map(log, failovers)
-        return round(1000 * self.failover_s * exp(self.rng.uniform(shortest, longest)))
+        return self.ms(exp(self.rng.uniform(shortest, longest)))
 
-    def way(self, wanted: Sequence[str]) -> str:
-        """The next card among those ways that are possible. Empty if there is none."""
-        usable = self.usable(wanted)
-        return self.deal(usable) if usable else ""
+    def ms(self, failovers: float) -> int:
+        return round(1000 * failovers * self.failover_s)
 
-    def crash_way(self) -> str:
-        return self.way(chances.CRASHES)
+    # -- ways ------------------------------------------------------------------------------------
+
+    def way(self, wanted: Iterable[str]) -> str:
+        """One of those ways that are possible. Empty if there is none."""
+        return self.rng.choice(self.usable(wanted) or [""])
 
     def usable(self, wanted: Iterable[str]) -> list[str]:
-        avoided = ways.POWER if self.has_failed_in(self.walker.episode) else ""
-        allowed = (way for way in wanted if way in self.allowed and way != avoided)
-        return [*filter(self.works, allowed)]
+        has_failed = self.walker.context.seen.points.visits[FAILED_IN + self.walker.episode]
+        avoided = (*self.left_out, ways.POWER) if has_failed else self.left_out
+        return [
+            way for way in wanted if way in self.allowed and way not in avoided and self.works(way)
+        ]
+
+    def works(self, means: str) -> bool:
+        """Whether a way, a port or an action is still worth a try."""
+        walker = self.walker
+        methods = ways.WAYS[means].methods if means in ways.WAYS else (means,)
+        reasons = walker.failures.get(means, [])
+        if len(reasons) >= max(REFUSALS, walker.tries[means]):
+            walker.note_once(means, f"The walk leaves out {means}: {reasons[-1]}.")
+            return False
+        return not any(map(walker.abilities.is_broken, methods))
 
     @property
     def actions(self) -> list[str]:
@@ -127,40 +112,80 @@ class Dealer:
         context = self.walker.context
         return [*filter(self.works, actions_of(context.target, context.cluster))]
 
-    def works(self, means: str) -> bool:
-        """Whether a way, a port or an action is still worth a try."""
-        walker = self.walker
-        methods = ways.WAYS[means].methods if means in ways.WAYS else (means,)
-        reasons = walker.failures.get(means, [])
-        if len(reasons) >= max(REFUSALS, walker.tries[means]):
-            walker.note_once(means, f"The walk leaves out {means}: {reasons[-1]}.")
-            return False
-        return not any(map(walker.abilities.is_broken, methods))
+    @property
+    def can_aim(self) -> bool:
+        """Whether a server can stall at a named file operation, and continue afterwards."""
+        return self.walker.traps.can_aim and ways.STALL in self.allowed
 
-    def has_failed_in(self, row: str) -> bool:
-        """Whether a power loss in an episode for this row has preceded a failure in the suite."""
-        return bool(self.walker.context.seen.points.visits[FAILED_IN + row])
+    def point(self, way: str) -> Where:
+        """Where a step with this way harms its server."""
+        if self.can_aim:
+            return None
+        if way == ways.WAIT:
+            return IN_SYNC
+        if way in ways.DISK_ERRORS or ways.STALL not in self.allowed:
+            return ""
+        return self.size(MOST_POINTS)
 
-    def has_time_for(self, *kinds: type[Step]) -> bool:
-        return sum(self.spent_ns[kind] for kind in kinds) <= TIME_SHARE * self.spent_ns.total()
-
-    def hop(self, nodes: Iterable[str]) -> Hop:
-        """A hop without ingredients."""
-        places = self.walker.places_of(nodes)
-        return Hop(nodes=places, way=self.walker.usual_way, limit_ms=self.hop_limit_ms)
-
-    def follower(self) -> str:
-        """A node without which the others serve, if there is one."""
-        walker = self.walker
-        followers = walker.others(walker.leader)
-        spare = [node for node in followers if node not in walker.tally.needed]
-        return self.rng.choice(spare or followers)
-
-    def node(self, at_leader: Chance) -> str:
-        """The leader with this chance, if the others can do without it. Otherwise a follower."""
-        is_leader = self.draws(at_leader) and not self.walker.tally.needed
-        return self.walker.writer if is_leader else self.follower()
+    # -- nodes and hops --------------------------------------------------------------------------
 
     def at(self, node: str) -> tuple[int]:
         """The ``nodes`` of a step about this one."""
         return (self.walker.order.index(node),)
+
+    def follower(self) -> str:
+        """If possible, one that is present and unharmed, and without which the others serve."""
+        walker = self.walker
+        unfit = {*walker.tally.needed, *walker.stopped, *walker.harmed, *walker.removed}
+        followers = self.rng.sample(walker.others(walker.leader), len(walker.order) - 1)
+        return min(followers, key=lambda node: (node in unfit, node not in walker.majority))
+
+    def majority(self, having: Collection[str] = (), lacking: Collection[str] = ()) -> list[str]:
+        """A bare majority. Mostly it shares as few nodes as possible with the last one."""
+        walker = self.walker
+        wanted = {*having, *walker.tally.needed}
+        last = () if self.rarely() else walker.majority
+        nodes = self.rng.sample(walker.order, len(walker.order))
+        nodes.sort(key=lambda node: node in last)
+        nodes.sort(key=lambda node: node in walker.removed)
+        nodes.sort(key=lambda node: node in lacking)
+        nodes.sort(key=lambda node: node not in wanted)
+        return nodes[: majority(len(nodes))]
+
+    def hop(self, nodes: Collection[str]) -> Hop:
+        """A plain hop. It is brief if an operation waits among the nodes, which may never serve."""
+        walker = self.walker
+        waits_s = sorted(walker.waits_s) or [0]
+        limit_ms = round(1000 * PATIENCE * max(self.failover_s, waits_s[len(waits_s) * 9 // 10]))
+        if not {*nodes}.isdisjoint((*walker.waiting, *walker.removed)):
+            limit_ms = self.ms(2)
+        return Hop(nodes=walker.places_of(nodes), way=walker.usual_way, limit_ms=limit_ms)
+
+    def varied_hop(self, nodes: Sequence[str]) -> Hop:
+        """A hop with a random way, random writes and old messages, and perhaps a chosen winner."""
+        walker, hop = self.walker, self.hop(nodes)
+        if self.usable([ways.RESET]) and self.is_slow != self.rarely():
+            hop = hop.but(way=ways.RESET)
+        if walker.leader not in nodes:
+            hop = hop.but(tail=self.size(2 if self.is_slow else MOST_WRITES))
+        if walker.gates.exist:
+            hop = hop.but(late=self._old_messages(hop.nodes))
+        if walker.gates.exist and not (self.is_slow or walker.leader in nodes) and self.coin():
+            hop = hop.but(centre=walker.order.index(self._centre(nodes)))
+        writes = self.size(MOST_WRITES) if self.rarely() else 1
+        return hop.but(writes=writes, overwrites=self.coin())
+
+    def _centre(self, nodes: Sequence[str]) -> str:
+        """Of two nodes, the shared one needs no help, so the other one gets the chance."""
+        joining = [node for node in nodes if node not in self.walker.majority]
+        return self.rng.choice(joining if joining and not nodes[2:] else nodes)
+
+    def _old_messages(self, places: Sequence[int]) -> tuple[Late, ...]:
+        """All are lost, or all arrive, or each link has its own fate."""
+        kept = [Late(*link) for link in permutations(places, 2)]
+        mixed = [self.rng.choice(self._fates(late)) for late in kept]
+        return tuple(self.rng.choice(([], kept, mixed)))
+
+    def _fates(self, kept: Late) -> Sequence[Late]:
+        few = kept._replace(delivers=self.size(3), rest="lost")
+        return kept, few, kept._replace(rest="overtaken")

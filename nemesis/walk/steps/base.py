@@ -20,7 +20,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag_fi
         nodes: the nodes that it is about.
         way: a key of :data:`~harness.nemesis.walk.ways.WAYS`, if it injects a fault.
         number: identifies it in the story, and survives shrinking.
-        episode: the row of the checklist for which it was drawn.
+        episode: the name of the move for which it was drawn.
         owed: the demands on which it has insisted. A repetition insists on them too, even without
             the steps in which the system has shown that it can meet them.
     """

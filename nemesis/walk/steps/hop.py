@@ -366,6 +366,7 @@ class _Hopping:
                 await trap.look()
             walker.say(f"{listed(self._nodes)} met.")
             walker.expect(trap.point, MISSED_POINT)
+            walker.has_hit_point = bool(trap.point)
             walker.leader = ""
             await harm(walker, trap, rows.IN_ELECTION)
         walker.leader = await self._calls.leader({*self._nodes} - {node}, ASK_S[:1])

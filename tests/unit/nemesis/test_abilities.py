@@ -8,7 +8,8 @@ from hypothesis import strategies as st
 
 from harness.core.checklist import LEARNT
 from harness.core.walks import Tally
-from harness.nemesis.walk.abilities import Abilities, Learnt
+from harness.nemesis.walk.abilities import Abilities
+from harness.nemesis.walk.learnt import Learnt
 from tests.support.marks import every
 
 

@@ -12,8 +12,8 @@ from harness.core.observations import Observations
 from harness.core.points import CRASH_POINT, LONE_STARTS, POINTS, visits_of
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult, Verdict
-from harness.nemesis.walk.abilities import Learnt
 from harness.nemesis.walk.evidence import Evidence
+from harness.nemesis.walk.learnt import Learnt
 from harness.nemesis.walk.traps import Traps
 
 WORK = [*["write log", "sync log"] * 30, "create tmp", "write tmp", "sync tmp", "rename tmp"]
