@@ -55,7 +55,7 @@ def test_a_stale_read_can_keep_a_weaker_promise(
     This violates the promise ``read-your-writes``, but not ``monotonic-reads``.
     """
     for promise, code in (("monotonic-reads", 0), ("read-your-writes", 1)):
-        assert main(["check", str(bad), "--promise", promise]) == code
+        assert main(["check", str(bad), "--promise", promise, "--last-reads", "ordinary"]) == code
     output = " ".join(capsys.readouterr().out.split())
     assert "operations satisfy monotonic reads; they are not linearizable" in output
     assert "Read your writes broken in k: process 0 wrote 2 and then read 1" in output

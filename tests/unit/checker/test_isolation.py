@@ -286,7 +286,13 @@ def test_a_promise_must_fit_the_workload():
     [
         (["[:w 1 2]", "[:r 1 2]"], [], 0, "rw-register"),
         (["[:w 1 2]", "[:r 1 nil]"], [], 1, "rw-register"),
-        (["[:w 1 2]", "[:r 1 nil]"], ["--promise", "serializable"], 0, "rw-register"),
+        (["[:w 1 2]", "[:r 1 nil]"], ["--promise", "serializable"], 4, "rw-register"),
+        (
+            ["[:w 1 2]", "[:r 1 nil]"],
+            ["--promise", "serializable", "--last-reads", "ordinary"],
+            0,
+            "rw-register",
+        ),
         (["[:w 1 2]", "[:w 1 2]", "[:r 1 2]"], [], 0, "multi-register"),
         (["[:w 1 2]", "[:w 1 2]"], ["--promise", "serializable"], 0, "rw-register"),
         (["[:r 1 7]", "[:w 1 2]"], [], 3, "rw-register"),

@@ -45,6 +45,7 @@ def judged(path, operations, choices):
 
 
 SERIAL = Choices(promise="serializable")
+NOT_FINAL = Choices(promise="serializable", last_reads="ordinary")
 
 
 @pytest.mark.parametrize("longest", [600, pytest.param(5_100, marks=pytest.mark.soak)])
@@ -54,7 +55,8 @@ SERIAL = Choices(promise="serializable")
         ("lists", [txn("x+1")], [txn("x:[]")], SERIAL, (4, "")),
         ("lists", [txn("x+1 y+1", "info"), txn("x:[1]")], [txn("y:[]")], SERIAL, (4, "")),
         ("lists", [txn("x+1")], [txn("x:[]"), txn("x:[1]")], SERIAL, (0, "")),
-        ("rows", [txn("x=1"), txn("x=2")], [txn("x:1")], SERIAL, (0, "stale read")),
+        ("rows", [txn("x=1"), txn("x=2")], [txn("x:1")], SERIAL, (4, "--last-reads")),
+        ("rows", [txn("x=1"), txn("x=2")], [txn("x:1")], NOT_FINAL, (0, "stale read")),
         ("rows", [txn("x=1 y=1 z=1")], [txn("x:null"), txn("y:null z:null")], SERIAL, (4, "")),
         ("rows", [txn("x=1 y=1", "info"), txn("x:1")], [txn("y:null")] * 2, SERIAL, (4, "")),
         ("rows", [txn("x:null")], [txn("x:7")], SERIAL, (1, "")),
