@@ -2,9 +2,11 @@
 
 from harness import run
 from harness.core.verdict import ExitCode
+from harness.nemesis.walk.episodes.moves import Activity, Harm, Role
 from harness.target.driver import Driver
 from harness.target.events import Change
 from harness.target.node import Node
+from tests.support.walks import enable_only
 
 WALK = {"runtime": "sim", "nodes": 3, "nemesis": "walk:servers", "rate": 2}
 
@@ -31,6 +33,7 @@ def test_removals_that_stay_refused_after_an_interrupted_change_are_a_violation(
 
     monkeypatch.setattr(Node, "_end_writes", note_changes)
     refuse(monkeypatch, "remove", lambda *_: interrupted)
+    enable_only(monkeypatch, Role.FOLLOWER, Activity.REMOVAL, Harm.CUT)
     result = run(**WALK, time_limit=15, recovery_timeout=5, seed=1, out=tmp_path)
     assert result.ending.exit_code is ExitCode.VIOLATION
     assert "remove_member()" in result.ending.sentence and "not_now" in result.ending.sentence

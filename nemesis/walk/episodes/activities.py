@@ -46,7 +46,7 @@ def writes(episode: Episode, move: Move) -> Iterator[Step]:
 
 
 def _harm_in_writes(episode: Episode, move: Move) -> Step:
-    """The usual work on the log is never rare, so many traps take one of the next points."""
+    """The usual work on the log is never rare, so half of the traps take one of the next points."""
     dealer = episode.dealer
     step = episode.at_file(CrashInWrites(nodes=episode.place, writers=1), move)
     if move.harm is Harm.CRASH and dealer.coin():

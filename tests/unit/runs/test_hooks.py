@@ -64,7 +64,7 @@ def test_a_trait_replaces_only_its_own_default():
         ("workload", "def leave_key(self): ...", "leave_keys"),
         ("workload", "def __init__(self): self.catchup = 1", "catch_up"),
         ("nemesis", "color = 'process'", "colour"),
-        ("nemesis", "wieght = 2", "weight"),
+        ("nemesis", "least_ndoes = 2", "least_nodes"),
         ("target", "def statusses(self): ...", "statuses"),
         ("target", "traceFile = 'trace'", "trace_file"),
         ("checker", "descripton = ''", "description"),
