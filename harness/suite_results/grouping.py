@@ -177,8 +177,7 @@ class Bucket:
 
 def gist(finding: Finding) -> Hashable:
     """Findings with the same gist join the same failure, so one of them can stand for all."""
-    whole = finding.likely_cause
-    cause = Cause(is_vague=whole.is_vague, test=whole.test, variant=whole.variant)
+    cause = Cause(test=finding.likely_cause.test, variant=finding.likely_cause.variant)
     witness = Witness(folder=finding.witness.folder, is_beside=finding.witness.is_beside)
     return replace(finding, title="", likely_cause=cause, witness=witness)
 
@@ -209,7 +208,7 @@ def _fitting(buckets: list[Bucket], new: Finding) -> list[Bucket]:
     if better := [known for known in buckets if known.replaces(new)]:
         return better
     same_cause = [known for known in buckets if known.cause == new.cause_id]
-    fits_any_exit = new.cause_id in _OF_ANY_EXIT or new.likely_cause.is_vague
+    fits_any_exit = new.cause_id in _OF_ANY_EXIT or causes.is_vague(new.cause_id)
     if new.is_tested or not fits_any_exit:
         return same_cause
     message = new.first.exit_message
@@ -222,7 +221,7 @@ def _without_vague(buckets: list[Bucket]) -> list[Bucket]:
     Such a failure joins a failure with a guessed cause and a violation of the same family.
     Otherwise it loses its cause if its runs without a cause have such a violation.
     """
-    vague = [bucket for bucket in buckets if bucket.shown[0].likely_cause.is_vague]
+    vague = [bucket for bucket in buckets if causes.is_vague(bucket.cause)]
     guessed = [bucket for bucket in buckets if bucket not in vague and not bucket.finding.is_tested]
     for bucket in vague:
         searched = Bucket(bucket.cause, [finding for finding in bucket.shown if finding.cause_id])

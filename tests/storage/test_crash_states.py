@@ -408,7 +408,6 @@ def test_a_guess_names_all_folders_that_have_lost_changes(search, monkeypatch):
     monkeypatch.setattr(Examination, "diagnose", AsyncMock(return_value=None))
     record = search("none", settled=True)
     assert causes(record) == ["perhaps a missing sync of the folder locks"]
-    assert triage(record).ending.findings[0].likely_cause.is_vague
     assert "changes of the folder locks and the data folder." in record.crash.advice[0]
 
 

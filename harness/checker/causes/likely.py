@@ -74,18 +74,14 @@ def shared_guess(small: RunRecord, anomaly: Anomaly, known: Finding | None) -> s
 
 def diagnosed(record: RunRecord, diagnosis: Diagnosis) -> Cause:
     """What a search of crash states has found out."""
-    evidence = (diagnosis.words, *_crash_details(record))
-    return Cause(diagnosis.title, evidence=evidence, is_vague=diagnosis.is_vague)
+    return Cause(diagnosis.title, evidence=(diagnosis.words, *_crash_details(record)))
 
 
 def _crash_state(record: RunRecord, _anomaly: Anomaly) -> Cause | None:
     """Rule: a search has made this run from a crash state, and has stored what led to it."""
     if record.crash is None:
         return None
-    crash = record.crash
-    is_vague = crash.diagnosis is not None and crash.diagnosis.is_vague
-    evidence = (f"{crash.cause}.", *_crash_details(record))
-    return Cause(crash.cause, evidence=evidence, is_vague=is_vague)
+    return Cause(record.crash.cause, evidence=(f"{record.crash.cause}.", *_crash_details(record)))
 
 
 def _crash_details(record: RunRecord) -> tuple[str, ...]:

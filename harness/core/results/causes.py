@@ -37,7 +37,6 @@ class Cause:
         evidence: texts for people. They may quote a server's log, so a view must escape them.
         trace: the records in the node's trace just before the mistake. Summaries leave them out.
         is_unknown: whether the evidence has only facts that explain nothing.
-        is_vague: whether it only names the crash after which a search has seen the violation.
         test: None for a guess.
         variant: the rule or the symptom that tells it from another cause with this id in its run.
     """
@@ -48,7 +47,6 @@ class Cause:
     evidence: tuple[str, ...] = ()
     trace: str = ""
     is_unknown: bool = False
-    is_vague: bool = False
     test: CauseTest | None = None
     variant: str = ""
 
@@ -153,7 +151,13 @@ UNKNOWN = "The cause is unknown."
 """This precedes facts that explain nothing."""
 
 PERHAPS = "perhaps "
-"""The beginning of the id of a vague cause. It differs from that of the tested cause."""
+"""The prefix of the ids that :func:`is_vague` recognises."""
+
+
+def is_vague(cause: str) -> bool:
+    """Whether an id only names the crash after which a search has seen a violation."""
+    return cause.startswith(PERHAPS)
+
 
 LOSE_DATA = frozenset({UNREPLICATED, NOT_ON_DISK, LOST_DISK})
 """The causes that explain lost data, even if no run with this cause has shown a loss."""

@@ -55,7 +55,6 @@ class Diagnosis:
         key: names the repair, and gives the finding its id.
         words: the mistake, and what to do about it.
         repair: for a missing sync, the name of the operations that need it.
-        is_vague: see :class:`.results.causes.Cause`.
         is_of_new_node: whether the server did not serve, but had never acknowledged a write.
         added_syncs: those that simulate the fix in a live run (:class:`harness.core.plan.Plan`).
         former_key: for a missing sync of a folder, the operation that needs it.
@@ -68,7 +67,6 @@ class Diagnosis:
     faults: tuple[str, ...] = ()
     repair: str = ""
     is_tested: bool = True
-    is_vague: bool = False
     is_of_new_node: bool = False
     added_syncs: tuple[str, ...] = ()
     former_key: str = ""

@@ -107,14 +107,8 @@ def signature(last: Timeline) -> object:
 
 def guess(cause: str) -> Diagnosis:
     """A finding whose cause was not tested. Its title differs from those of tested ones."""
-    is_vague = cause not in (NEVER_SYNCS, UNFINISHED)
-    return Diagnosis(
-        title=PERHAPS + cause if is_vague else cause,
-        key=f"guess: {cause}",
-        words=f"{cause[:1].upper()}{cause[1:]}.",
-        is_tested=False,
-        is_vague=is_vague,
-    )
+    title = cause if cause in (NEVER_SYNCS, UNFINISHED) else PERHAPS + cause
+    return Diagnosis(title, f"guess: {cause}", f"{cause[:1].upper()}{cause[1:]}.", is_tested=False)
 
 
 def cause_of(last: Timeline, *, syncs: bool) -> str:

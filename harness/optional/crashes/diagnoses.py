@@ -312,4 +312,4 @@ def harmful_action(action: str) -> Diagnosis:
 def unfinished(example: Diagnosis) -> Diagnosis:
     """All crashes of a new node that no sync prevents. One atomic set-up would remove them all."""
     key = "make the first start atomic" if example.is_tested else f"guess: {UNFINISHED}"
-    return replace(example, title=UNFINISHED, key=key, is_vague=False)
+    return replace(example, title=UNFINISHED, key=key)

@@ -71,9 +71,7 @@ def _inherited(original: Finding, own: Cause) -> Cause:
     if own.evidence:
         first, *rest = own.evidence
         evidence += [f"In this run: {first.removeprefix(UNKNOWN).strip()}", *rest]
-    return Cause(
-        original.cause_id, evidence=tuple(evidence), is_vague=original.likely_cause.is_vague
-    )
+    return Cause(original.cause_id, evidence=tuple(evidence))
 
 
 def _separate_nodes(record: RunRecord, anomaly: Anomaly) -> Cause | None:

@@ -91,8 +91,7 @@ def _of_folder(search: RunRecord, crash: ListedCrash, context: Context) -> list[
     """The findings of a further run that a search has stored."""
     from harness.store.load import is_run_folder, load_run  # Checking a file does not need them.
 
-    is_vague = crash.diagnosis is not None and crash.diagnosis.is_vague
-    cause = Cause(crash.cause, evidence=(crash.sentence,), is_vague=is_vague)
+    cause = Cause(crash.cause, evidence=(crash.sentence,))
     folder = search.folder / crash.folder
     record = load_run(folder) if is_run_folder(folder) else None
     if record and (worst := gravest(record.results)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.core.results.causes import PERHAPS, UNKNOWN
+from harness.core.results.causes import UNKNOWN
 from harness.core.verdict import Sign
 
 _UNCHANGED = ("id", "title", "harm", "symptom", "other_ids", "accepted", "outside")
@@ -44,16 +44,7 @@ def _todays_sighting(old: Any) -> dict[str, Any]:
 
 def _todays_cause(old: Any) -> dict[str, Any]:
     first = next(iter(old.get("evidence", ())), "")
-    return {
-        **old,
-        "is_unknown": first.startswith(UNKNOWN),
-        "is_vague": was_vague(old.get("id", "")),
-    }
-
-
-def was_vague(cause: str) -> bool:
-    """Whether a cause with this id is vague. Only the id has told this."""
-    return cause.startswith(PERHAPS)
+    return {**old, "is_unknown": first.startswith(UNKNOWN)}
 
 
 def _likely_cause(old: Any) -> dict[str, Any]:

@@ -28,7 +28,7 @@ from harness.core.results.titles import titled
 from harness.store.codec import parse
 from harness.store.findings import FINDINGS, Row
 from harness.store.suite_files import FILE
-from harness.store.upgrade.findings import todays_finding, was_vague
+from harness.store.upgrade.findings import todays_finding
 from harness.store.upgrade.names import rename_in_spec, todays_faults
 from harness.suite_results.accepted import nemesis_of
 from harness.suite_results.grouping import Bucket
@@ -149,8 +149,6 @@ def _failed(db: sqlite3.Connection) -> Iterator[Row]:
         if symptom and not (finding and finding.sightings):
             system, seen = _sighting(db, number, seed, Sighting(symptom, cause))
             finding = replace(finding or titled(guessed(system, seen)), sightings=(seen,))
-            likely_cause = replace(finding.likely_cause, is_vague=was_vague(cause))
-            finding = replace(finding, likely_cause=likely_cause)
         if finding:
             yield Row(number, seed, folder, kind, sentence, finding)
 

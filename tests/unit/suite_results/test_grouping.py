@@ -14,19 +14,13 @@ from harness.core.results.causes import Cause, CauseTest
 from harness.core.results.findings import Finding, guessed
 from harness.core.results.harms import Harm
 from harness.core.results.sightings import Sighting
-from harness.store.codec import decode
-from harness.store.upgrade.findings import todays_finding
 from harness.store.upgrade.results import was_stored_as
-from harness.suite_results.grouping import gist, group
+from harness.suite_results.grouping import group
 from tests.support.summaries import with_test
 
 
 def run(symptom: str, cause: str = "", faults: str = "") -> Finding:
     return guessed("shop", Sighting(symptom, cause, faults=tuple(faults.split())))
-
-
-def vague(found: Finding) -> Finding:
-    return replace(found, likely_cause=replace(found.likely_cause, is_vague=True))
 
 
 def searched(symptom: str, cause: str, harm: Harm, faults: str = "crash power") -> Finding:
@@ -49,7 +43,7 @@ LOSS, STALE, TWICE = run("lost element"), run("stale read"), run("duplicate elem
 DISCARDED = run("lost element", causes.UNREPLICATED)
 FOLLOWER = run("stale read", causes.LAGGING_FOLLOWER)
 NOT_SYNCED = run("lost write", causes.NOT_ON_DISK)
-VAGUE = vague(run("lost element", "perhaps a power loss", faults="crash"))
+VAGUE = run("lost element", "perhaps a power loss", faults="crash")
 UNSYNCED = run("lost write", causes.NOT_ON_DISK, faults="power snapshot")
 
 FAILURES = {
@@ -76,8 +70,8 @@ FAILURES = {
         [refusal(causes.EXITS, "a short log", "sync log")],
     ],
     "a crash of a search is known by its message too": [
-        [vague(refusal("perhaps a kill", "a short log")), refusal(causes.EXITS, "a short log")],
-        [vague(refusal("perhaps a kill", "no snapshot"))],
+        [refusal("perhaps a kill", "a short log"), refusal(causes.EXITS, "a short log")],
+        [refusal("perhaps a kill", "no snapshot")],
     ],
     "an exit after the loss of other files": [
         [with_test(NO_SYNC, CauseTest(faults=NO_SYNC.faults, syncs=("sync log",)))],
@@ -120,7 +114,7 @@ FAILURES = {
             run("stale read", causes.LAGGING_FOLLOWER, faults="kill"),
             run("stale read", causes.OLD_LEADER, faults="partition"),
             run("contradictory reads", faults="pause"),
-            vague(run("stale read", "perhaps a slow majority")),
+            run("stale read", "perhaps a slow majority"),
         ],
         [run("lost write", causes.UNREPLICATED, faults="partition")],
     ],
@@ -193,16 +187,3 @@ def test_a_server_that_does_not_start_hides_no_outage_of_running_servers():
     exits = run(findings.DOES_NOT_START_AGAIN, causes.EXITS, "partition kill")
     stall = run(findings.NO_PROGRESS_AFTER_THE_HEAL, "", "partition kill")
     assert len(group([exits, stall])) == 2
-
-
-@pytest.mark.parametrize(("cause", "is_vague"), [("perhaps a kill", True), (causes.EXITS, False)])
-def test_an_old_finding_tells_by_its_id_whether_its_cause_is_vague(
-    cause: str, is_vague: bool
-) -> None:
-    sighting = {"symptom": "lost write", "cause": cause}
-    old = {"id": "a", "title": "", "harm": Harm.LOST.value, "sightings": [sighting]}
-    assert decode(Finding, todays_finding(old), "old").likely_cause.is_vague is is_vague
-
-
-def test_a_vague_cause_belongs_to_the_gist() -> None:
-    assert gist(vague(DISCARDED)) != gist(DISCARDED)
