@@ -91,6 +91,7 @@ def page(browser: Browser) -> Iterator[Page]:
         context.unroute_all(behavior="ignoreErrors")
 
 
+@pytest.mark.soak
 def test_failures_appear_while_the_suite_runs(served: Served, page: Page) -> None:
     messages: list[str] = []
     page.on("console", lambda message: messages.append(message.text))

@@ -52,6 +52,7 @@ def github(tmp_path: Path) -> GitHub:
     return made
 
 
+@pytest.mark.soak
 def test_the_lists_of_the_nightly_suite_pass(github: GitHub) -> None:
     install(github, "harness", f'exec {sys.executable} -m harness "$@"')
     workflow = yaml.safe_load((ROOT / ".github/workflows/nightly.yml").read_text())

@@ -57,6 +57,7 @@ def confirmed(run):
     return last_json(done) | {"text": " ".join(done.stdout.split())}
 
 
+@pytest.mark.soak
 def test_a_fix_is_confirmed_with_the_rate_from_before_it(run):
     before = confirmed(run)
     assert (before["answer"], before["exit_code"], before["failed"]) == ("still there", 1, 10)
@@ -107,6 +108,7 @@ def test_a_single_failure_leads_to_the_advice_to_measure(run):
     assert "so a fix needs 99 runs without it. Fewer may be enough" in confirmed(run)["text"]
 
 
+@pytest.mark.soak
 def test_passes_prove_nothing_without_a_rate(run):
     fix(run)
     after = confirmed(run)

@@ -161,6 +161,7 @@ def host_of(pid):
     return parent_of(parent_of(pid))  # The fork server is between them.
 
 
+@pytest.mark.soak
 def test_a_machine_carries_several_runs_and_each_is_chosen_when_it_has_room(cluster, tmp_path):
     stuck = []
     with closing(Series(cluster.address, tmp_path, jobs=3, stuck=stuck)) as series:

@@ -97,6 +97,7 @@ def test_a_tutorial_has_complete_files_and_goes_from_a_bug_to_ci(name: str, tmp_
 @pytest.mark.netns
 @pytest.mark.systems
 @pytest.mark.parametrize("name", TUTORIALS)
+@pytest.mark.soak
 def test_with_netns_the_suite_of_a_tutorial_can_be_planned(name: str, tmp_path: Path) -> None:
     """A dry run reads the final files, and imports the client. Real runs take minutes."""
     need("netns")

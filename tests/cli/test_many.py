@@ -163,6 +163,7 @@ def test_on_one_core_a_signal_ends_all_runs(
     assert list(tmp_path.glob("harness-*")) == []
 
 
+@pytest.mark.soak
 def test_workers_start_although_the_temporary_folder_has_a_long_path(tmp_path, monkeypatch):
     (folder := tmp_path / ("long" * 30)).mkdir()
     monkeypatch.setenv("TMPDIR", str(folder))

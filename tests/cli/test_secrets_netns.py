@@ -135,6 +135,7 @@ def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path)
     ],
     ids=["command", "import", "call"],
 )
+@pytest.mark.soak
 def test_a_mistake_of_the_user_shows_no_secret(old: str, new: str, tmp_path: Path) -> None:
     for name, text in FILES.items():
         (tmp_path / name).write_text(text.replace(old, new))

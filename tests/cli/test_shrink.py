@@ -98,6 +98,7 @@ def test_after_ctrl_c_the_search_keeps_the_smallest_run(failing: Path, tmp_path:
     assert record.ending.word == "invalid" and (record.folder / "steps.txt").exists()
 
 
+@pytest.mark.soak
 def test_a_ctrl_c_whose_exception_is_lost_still_ends_the_search(failing, tmp_path, monkeypatch):
     run_quietly = trials.run_quietly
 

@@ -358,6 +358,7 @@ RULE = """
 
 
 @pytest.mark.parametrize("kind", ["class", "async", "program"])
+@pytest.mark.soak
 def test_an_eventual_rule_is_stored_for_the_check(tmp_path, server, kind) -> None:
     (file := tmp_path / "wallet.py").write_text(file.read_text() + RULE)
     edit(file, "10 - spent", "(-1 if key[0] + key[13:] == 'k1' else 10 - spent)")

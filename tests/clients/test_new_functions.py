@@ -138,6 +138,7 @@ def test_each_check_has_a_description() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["names", "linear-names"])
+@pytest.mark.soak
 def test_only_the_faulty_system_is_reported(folder: Path, workload: str) -> None:
     for bug, code in (((), 0), (STALE, 1)):
         done = harness(*SIMULATED, "--workload", workload, *bug, cwd=folder)

@@ -73,6 +73,7 @@ def test_a_folder_that_is_too_large_for_a_copy_is_refused(image, tmp_path):
     assert not left_over()
 
 
+@pytest.mark.soak
 def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
     """The file has bind mounts of all kinds, no logs, and a service that ends."""
     shop = tmp_path / "my $hop"

@@ -95,6 +95,7 @@ def mounts_of(cluster):
     return Path("/proc/self/mountinfo").read_text().count(cluster.request.run_id)
 
 
+@pytest.mark.soak
 def test_a_power_loss_keeps_only_what_is_synced_and_a_killed_agent_leaves_no_mount(shop, tmp_path):
     async def steps(cluster, processes, run):
         run(WRITE)

@@ -183,6 +183,7 @@ def test_a_killed_harness_leaves_nothing_that_runs(
 
 
 @pytest.mark.alone
+@pytest.mark.soak
 def test_a_killed_agent_leaves_what_clean_removes(
     engine: Engine, run_id: str, tmp_path: Path
 ) -> None:

@@ -97,6 +97,7 @@ def test_interrupted(
 
 
 @pytest.mark.parametrize("runtime", mainly("netns"))
+@pytest.mark.soak
 def test_a_bug_in_the_harness(runtime: str, tmp_path: Path) -> None:
     need(runtime)
     run = Run(runtime, tmp_path, 3, prologue=RAISES)

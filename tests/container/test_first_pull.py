@@ -75,6 +75,7 @@ def only_base(image, monkeypatch):
     monkeypatch.setattr(hostbase, "unavailable", lambda: "the host is not Linux")
 
 
+@pytest.mark.soak
 def test_a_slow_pull_shows_its_progress_and_ends(engine, registry, small, resume, monkeypatch):
     monkeypatch.setattr(pulls, "REPORT_S", 0)
     monkeypatch.setattr(pulls, "FIRST_ANSWER_S", 600)
@@ -93,6 +94,7 @@ def test_a_slow_pull_shows_its_progress_and_ends(engine, registry, small, resume
     assert re.search(r"(?s)first run.* [01]\.\d of 2\.0 MB.*unpacking", "\n".join(lines))
 
 
+@pytest.mark.soak
 def test_a_pull_that_stalls_is_given_up(engine, registry, small, resume, monkeypatch):
     monkeypatch.setattr(pulls, "REPORT_S", 0)
 
@@ -106,6 +108,7 @@ def test_a_pull_that_stalls_is_given_up(engine, registry, small, resume, monkeyp
             images.ensure(engine, say)
 
 
+@pytest.mark.soak
 def test_an_interruption_does_not_wait_for_the_pull(registry, small, resume, tmp_path, monkeypatch):
     monkeypatch.setattr(pulls, "SILENCE_S", 100_000)
 
@@ -123,6 +126,7 @@ def test_an_interruption_does_not_wait_for_the_pull(registry, small, resume, tmp
             asyncio.run(interrupted())
 
 
+@pytest.mark.soak
 def test_a_damaged_layer_is_reported_in_one_line(engine, registry, small, monkeypatch):
     with proxy(registry, lambda layer: [layer[::-1]]) as address:
         only_base(f"{address}/{small}", monkeypatch)

@@ -68,6 +68,7 @@ def inside(script, exit_code):
 
 
 @on_both
+@pytest.mark.soak
 def test_the_owner_has_numpy_and_fuse(folder):
     script = "python3 -c 'import numpy' 3<>/dev/fuse && id -u"
     assert inside(script, exit_code=0) == str(OWNER[0])
@@ -84,6 +85,7 @@ def test_the_library_tutorial_finds_its_bug(folder):
 
 
 @on_both
+@pytest.mark.soak
 def test_live_homes_are_in_the_container_and_their_logs_are_kept(folder):
     (folder / "server.sh").write_text('stat --format "device %d" . "$1"')
     (folder / "client.py").write_text((ROOT / "examples/store/minimal.py").read_text())

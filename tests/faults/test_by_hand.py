@@ -35,6 +35,7 @@ def example(words: str) -> str:
 
 
 @pytest.mark.parametrize("bug", [True, in_soak(False)])
+@pytest.mark.soak
 def test_the_test_by_hand_fails_only_with_the_bug(bug, tmp_path):
     project(tmp_path, example("def test_a_cut_off_leader"), bug=bug)
     # Through its entry point, pytest would rewrite the assertions of the whole harness.

@@ -149,6 +149,7 @@ def test_the_same_server_with_a_lock_passes(server, tmp_path):
     assert all(fault.asked_ns <= hold.end_ns for hold in holds_of(fault))
 
 
+@pytest.mark.soak
 def test_a_durable_server_survives_crashes_at_functions(server, tmp_path):
     def show_a_crash(calls):
         return are_conclusive(calls) and any(call.outcome is not Outcome.OK for call in calls)

@@ -62,6 +62,7 @@ def coverage(seed, truth, pairs, finds, drift):
 @settings(max_examples=12, derandomize=True, deadline=None)
 @given(st.integers(0), st.floats(0.25, 4), st.integers(1, 12), st.floats(0.2, 40), st.floats(1, 2))
 @example(seed=1, truth=2, pairs=12, finds=40, drift=2)
+@pytest.mark.soak
 def test_the_interval_covers_the_true_ratio(seed, truth, pairs, finds, drift):
     """The margin is two standard errors."""
     assert coverage(seed, truth, pairs, finds, drift) >= 0.92
@@ -160,6 +161,7 @@ def test_a_step_and_the_heal_after_it_belong_to_its_episode(tmp_path):
 
 @pytest.mark.linux
 @pytest.mark.slow
+@pytest.mark.soak
 def test_each_failed_run_of_a_counting_suite_is_a_find(tmp_path):
     options = "--test-count=3", "--time-limit=3", "--nemesis=none", "--workload=register"
     counted = count(DEFECTS["seeded/row-cache"], NOW, [*options, "--jobs=2"], tmp_path)

@@ -72,6 +72,7 @@ def run(out, **options):
 
 
 @pytest.mark.netns
+@pytest.mark.soak
 def test_the_entry_is_found_and_stored(tmp_path):
     with load_until(lambda calls: len({call.node for call in calls}) > 1):
         record = run(tmp_path, services=SERVICES, runtime="netns", time_limit=0.5)

@@ -22,6 +22,7 @@ def blocks(title: str) -> list[str]:
     return [code for _, code in BLOCK.findall(section)]
 
 
+@pytest.mark.soak
 def test_a_nemesis(tmp_path: Path) -> None:
     assert harness("new", "nemesis", "stutter", cwd=tmp_path).returncode == 0
     shown, _ = blocks("A nemesis")

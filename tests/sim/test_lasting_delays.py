@@ -84,6 +84,7 @@ def test_a_fault_above_a_long_delay_proves_only_itself(run, lasting, above):
     assert fault.took_effect.figures.get("delay_ms", 10) == pytest.approx(10, abs=1)
 
 
+@pytest.mark.soak
 def test_a_walk_repeats_above_a_delay(run):
     delays = "slow:delay=20ms:jitter=5ms:for=run,slow:clients:delay=5ms:jitter=5ms:for=run"
     first, second = (run(f"walk,{delays}", time_limit=4) for _ in "12")

@@ -1,5 +1,7 @@
 """Tests clusters that refuse a change of their members for good, or only for a while."""
 
+import pytest
+
 from harness import run
 from harness.core.verdict import ExitCode
 from harness.nemesis.walk.episodes.moves import Activity, Harm, Role
@@ -39,6 +41,7 @@ def test_removals_that_stay_refused_after_an_interrupted_change_are_a_violation(
     assert "remove_member()" in result.ending.sentence and "not_now" in result.ending.sentence
 
 
+@pytest.mark.soak
 def test_a_cluster_may_make_only_one_new_voter_in_70_s(tmp_path, monkeypatch):
     promoted_ns, refusals = [-(10**12)], []
 

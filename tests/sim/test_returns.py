@@ -58,6 +58,7 @@ def test_a_walk_counts_only_what_has_happened(tmp_path, steps, reached):
 
 
 @pytest.mark.parametrize("seconds", [12, pytest.param(120, marks=pytest.mark.soak)])
+@pytest.mark.soak
 def test_a_walk_without_disk_faults_needs_no_control_of_the_disks(tmp_path, monkeypatch, seconds):
     """Some Compose files, running containers and remote machines give no such control."""
     monkeypatch.setattr("harness.nemesis.disk.HasDisks", type("Absent", (), {}))

@@ -85,6 +85,7 @@ def test_a_disturbance_finds_the_leader_of_its_time(tmp_path):
 
 
 @pytest.mark.parametrize("timeouts", ["150,300", "1500,3000"])
+@pytest.mark.soak
 def test_a_drawn_storm_follows_the_failover_and_repeats_exactly(tmp_path, monkeypatch, timeouts):
     enable_only(monkeypatch, Activity.STORM)
     monkeypatch.setattr(preparation, "circle", lambda _: iter(()))

@@ -303,6 +303,7 @@ def test_drawn_moves_show_what_became_of_unfinished_work(tmp_path, monkeypatch, 
     assert seen_by_clients(tmp_path, bug, None, **options) is ExitCode.VIOLATION
 
 
+@pytest.mark.soak
 def test_a_drawn_repair_shows_a_follower_that_confirms_its_old_tail(tmp_path, monkeypatch):
     enable_only(monkeypatch, Role.LEADER, Activity.LONG_CATCH_UP, Trigger.ANSWER)
     record = walked(tmp_path, bug=["whole-log-confirmed"], nemesis="walk:network", time_limit=12)

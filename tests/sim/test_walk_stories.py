@@ -82,6 +82,7 @@ def repeated(plan: Plan, folder: Path) -> Plan:
 @pytest.mark.slow
 @settings(max_examples=settings().max_examples // 8)
 @given(st.integers(0, 10**6), st.sampled_from([(), (BUG,), ("local-read-leader",)]), st.data())
+@pytest.mark.soak
 def test_a_simulated_walk_and_any_part_of_it_repeat_exactly(
     seed: int, bugs: tuple[str, ...], data: st.DataObject
 ) -> None:

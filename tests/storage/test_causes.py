@@ -75,6 +75,7 @@ def test_a_loss_at_each_restart_is_traced_to_the_answer(search):
     assert_found(search("writes late"), "writes late")
 
 
+@pytest.mark.soak
 def test_a_violation_that_was_stopped_in_its_examination_can_be_accepted(search, monkeypatch):
     stop = Deadline()
     diagnose = Search._diagnose

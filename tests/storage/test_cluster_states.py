@@ -60,6 +60,7 @@ def has_tried_with_peers(count):
     return lambda tally: tally.findings or tally.tried - tally.alone >= count
 
 
+@pytest.mark.soak
 def test_a_kill_in_a_catch_up_is_found_stored_and_repeated(search, tmp_path):
     cause = "a crash leaves sets unfinished"
     record = search(sets("in-place"), lambda tally: cause in tally.findings)

@@ -411,6 +411,7 @@ def test_a_guess_names_all_folders_that_have_lost_changes(search, monkeypatch):
     assert "changes of the folder locks and the data folder." in record.crash.advice[0]
 
 
+@pytest.mark.soak
 def test_a_report_counts_although_the_library_survives_each_state(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + REPORTING)
     record = search("none", settled=True)

@@ -53,6 +53,7 @@ from tests.stored.make import (
     has_rare_steps,
     plain,
 )
+from tests.support.marks import every
 from tests.support.summaries import with_finding
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
@@ -205,12 +206,18 @@ def test_every_value_of_later_formats_is_read(samples, lacked, monkeypatch):
         assert (done.returncode, done.stderr) == (0, "")
 
 
+def mainly_one_of(archives):
+    """For a test that makes runs or reports. CI runs it with one release, and the soak with all."""
+    cases = every(len(archives), archives)
+    return pytest.mark.parametrize("samples", cases, indirect=True, ids=lambda path: path.name)
+
+
 with_walks = pytest.mark.parametrize(
     "samples", WITH_WALKS, indirect=True, ids=lambda path: path.name
 )
 
 
-@with_walks
+@mainly_one_of(WITH_WALKS[::-1])
 def test_every_value_of_walks_and_accepted_findings_is_read(
     samples: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -229,7 +236,7 @@ def test_every_value_of_walks_and_accepted_findings_is_read(
         assert 'id="' in Path(run, "report.html").read_text(), "This is only the plain page."
 
 
-@with_walks
+@mainly_one_of(WITH_WALKS)
 @pytest.mark.parametrize(
     ("name", "verdict"), [("passed", "valid"), ("failed", "invalid"), ("values", "valid")]
 )
@@ -286,6 +293,7 @@ def disturbances(run: Path) -> list[tuple[str, int]]:
 
 
 @with_findings
+@pytest.mark.soak
 def test_a_storm_is_replayed(samples):
     (run,) = samples.glob("findings/storm/*/2*")
     answer = last_json(harness("replay", "--json", str(run), cwd=samples))
@@ -380,7 +388,7 @@ def test_the_recorded_steps_are_replayed(samples: Path, name: str) -> None:
 
 
 @pytest.mark.netns
-@with_real_nodes
+@mainly_one_of(WITH_REAL_NODES)
 def test_the_files_of_a_crash_fail_again(samples: Path) -> None:
     need("netns")
     (crash,) = samples.glob("search/*/2*/crash.json")
@@ -428,9 +436,7 @@ def test_a_run_is_replayed(samples: Path) -> None:
         assert list(differences(kept, now)) == []
 
 
-@pytest.mark.parametrize(
-    "samples", sorted({*ARCHIVES} - {*WITH_FINDINGS}), indirect=True, ids=lambda path: path.name
-)
+@mainly_one_of(sorted({*ARCHIVES} - {*WITH_FINDINGS}))
 def test_a_suite_is_resumed(samples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Runs that are already stored are kept. Only the missing ones are made."""
     then = json.loads((samples / "expected.json").read_text())["suite"]

@@ -52,6 +52,7 @@ def test_the_replay_accepts_the_same_orders_as_that_of_objects():
 
 
 @pytest.mark.slow
+@pytest.mark.soak
 def test_random_files_have_the_same_history_and_verdict(tmp_path):
     seeds = [f"{it}" for it in range(80)]
     assert sum(compare_files(varied_history(it), it, tmp_path / "history") for it in seeds) > 20

@@ -190,6 +190,7 @@ def test_only_conclusive_replays_of_the_same_system_count(tmp_path: Path) -> Non
     assert "In 3 of 5 replays" in Path("issue.md").read_text()
 
 
+@pytest.mark.soak
 def test_other_seeds_and_the_shrunk_run_reach_the_report() -> None:
     options = "--runtime sim --bug local-read-follower --nodes 3 --time-limit 0.5 --nemesis none"
     more = "--seed 1 --rate 300 --test-count 2 --jobs 1 --keep-going"

@@ -98,6 +98,7 @@ def test_acknowledged_writes_survive_the_leader(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
+@pytest.mark.soak
 def test_without_a_majority_a_write_is_unknown(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):
