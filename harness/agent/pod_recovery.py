@@ -6,9 +6,9 @@ import asyncio
 from pathlib import Path
 
 from harness.agent import tools
+from harness.agent.handlers.state import NO_HOME
 from harness.agent.journal import LIMITS, Journal
 from harness.agent.machines import Machine, find_processes
-from harness.agent.server import NO_HOME
 from harness.agent.servers import limits
 
 
