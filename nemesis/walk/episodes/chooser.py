@@ -26,7 +26,7 @@ EPISODES_PER_SUBSET = 8
 FILE_TRIES = 3
 """Moves at file operations get this many times as many tries, because a server has hundreds."""
 TWICE = Activity.ELECTION, Activity.LONG_CATCH_UP, Activity.REMOVAL
-"""These get twice as many tries, because most published bugs of consensus need one of them."""
+"""These get twice as many tries, because many bugs of the track record need one of them."""
 _WITHOUT_WRITES = Activity.START, Activity.ELECTION, Activity.REDRAWS
 """In these activities, a disk cannot simply fail at the next write."""
 
